@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     barrier::Vote,
+    cluster,
     fault_inject::{
         self,
         Point, //
@@ -30,6 +31,7 @@ use crate::{
         Process, //
     },
     sys::{
+        boost::PriorityBoost,
         cpu::{
             self,
             Trap, //
@@ -243,7 +245,7 @@ impl Deputy {
     /// of the page counts that `sink` returns.
     ///
     /// The guest reads nothing until it has sent everything, so the frames after a failure are
-    /// received and dropped.
+    /// received and dropped. The caller holds a [`PriorityBoost`].
     pub(crate) fn recv_memory(
         &self,
         mut sink: impl FnMut(Frame) -> Result<u64, MigrationError>,
@@ -254,6 +256,10 @@ impl Deputy {
         let mut pages = Ok(0);
         loop {
             let frame = reader.next_part().map_err(lost)?;
+            // A node that is being drained waits for only so long.
+            if reader.is_evicted || cluster::settings().bring {
+                PriorityBoost::raise();
+            }
             match frame.kind() {
                 Kind::Pages | Kind::Zeros => pages = pages.and_then(|sum| Ok(sum + sink(frame)?)),
                 Kind::ImageEnd => return pages,
@@ -295,6 +301,8 @@ struct ImageReader<'a> {
     end: u64,
     /// The time by which more pages must have arrived.
     stalls: Deadline,
+    /// The guest's node has asked the guest to leave.
+    is_evicted: bool,
 }
 
 impl<'a> ImageReader<'a> {
@@ -303,6 +311,7 @@ impl<'a> ImageReader<'a> {
             deputy,
             end: 0,
             stalls: Deadline::ms(limits::IMAGE_STALLS_MS),
+            is_evicted: false,
         }
     }
 
@@ -322,7 +331,7 @@ impl<'a> ImageReader<'a> {
             match received {
                 Err(error) if error == ETIMEDOUT && self.deputy.node_responds() => {}
                 // The guest is already leaving the node that wants to evict it.
-                Ok(frame) if frame.kind() == Kind::Evict => {}
+                Ok(frame) if frame.kind() == Kind::Evict => self.is_evicted = true,
                 received => return received,
             }
         }

@@ -153,6 +153,8 @@ impl GuestThread {
         let quiesced = || self.guest.quiesced.load(Relaxed);
         self.process.threads().await_exits(&self.task, quiesced)?;
         fault_inject::hit(Point::LeaveCopy)?;
+        // Home reads only this stream now, and must learn of an eviction.
+        self.guest.channels.prefer(&self.rpc);
         let _together = stream.connection().together();
         image::send_memory(stream, &AddressSpace::current()?, PageScope::Own).map(drop)
     }

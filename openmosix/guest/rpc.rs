@@ -313,6 +313,14 @@ impl RpcChannels {
         drop(gone);
     }
 
+    /// Makes `rpc` the result of [`Self::any`].
+    pub(super) fn prefer(&self, rpc: &Arc<HomeRpc>) {
+        let mut channels = self.channels.lock();
+        if let Some(at) = channels.iter().position(|other| Arc::ptr_eq(other, rpc)) {
+            channels.swap(0, at);
+        }
+    }
+
     /// Returns any of the channels.
     pub(super) fn any(&self) -> Option<Arc<HomeRpc>> {
         self.channels.lock().first().cloned()

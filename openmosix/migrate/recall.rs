@@ -90,7 +90,7 @@ pub(super) fn run(
     deputy: &Deputy,
     mut stopped: QuiescedThread,
 ) -> Result<Option<DeputyEnd>> {
-    let _boost = PriorityBoost::begin_unless(state.process().is_moved_by_user());
+    let _boost = PriorityBoost::begin_if(state.process().is_migration_boosted());
     deputy.note_stop();
     let threads = state.process().threads();
     let awaits_futex = stopped.awaits_futex();

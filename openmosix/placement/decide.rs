@@ -226,7 +226,10 @@ pub(crate) fn decide_now(state: &Arc<TaskState>) {
         )
     });
     if let Some(decided) = decided {
-        order(state, view.at, decided, None);
+        order(state, view.at, decided, |planned| PlannedMove {
+            is_requested: true,
+            ..planned
+        });
     }
 }
 
@@ -235,12 +238,10 @@ fn order(
     state: &Arc<TaskState>,
     from: NodeId,
     (decision, offer): (Decision, Option<Offer>),
-    exec_cpu_ns: Option<u64>,
+    complete: impl FnOnce(PlannedMove) -> PlannedMove,
 ) {
-    let planned = decision.to.zip(offer).map(|(to, offer)| PlannedMove {
-        exec_cpu_ns,
-        ..PlannedMove::new(from, to, offer)
-    });
+    let target = decision.to.zip(offer);
+    let planned = target.map(|(to, offer)| complete(PlannedMove::new(from, to, offer)));
     if let Some(target) = state.process().decided(from, &decision, planned) {
         request::reserve(state, target);
     }
@@ -285,6 +286,9 @@ fn place_program(state: &Arc<TaskState>, uses: &Uses, history: &ProgramHistory) 
     let runnable = sample::rivals();
     if let Some(decided) = cluster::with(|it| it.choose_at_exec(now_ms(), &view, runnable)) {
         process.take_slot(decided.0.to.unwrap_or(moment.home));
-        order(state, view.at, decided, Some(task::process_cpu_ns()));
+        order(state, view.at, decided, |planned| PlannedMove {
+            exec_cpu_ns: Some(task::process_cpu_ns()),
+            ..planned
+        });
     }
 }

@@ -61,11 +61,6 @@ impl MigrationRequest {
         sticky: false,
     };
 
-    /// Returns whether the request was written to `/proc/PID/goto`.
-    pub(super) fn is_by_user(self) -> bool {
-        self.sticky || self.at_exec
-    }
-
     pub(super) fn is_recall(self) -> bool {
         self.to == Destination::Home && !self.at_exec
     }

@@ -334,18 +334,6 @@ impl Process {
         self.inner.lock().requests.active.is_some()
     }
 
-    /// Returns whether a user has requested the current or the next migration of the process, or of
-    /// a member of its family.
-    pub(crate) fn is_moved_by_user(&self) -> bool {
-        let has_request = |process: &Self| {
-            let inner = process.inner.lock();
-            let request = inner.requests.active.or(inner.requests.next());
-            request.is_some_and(MigrationRequest::is_by_user)
-        };
-        let family = self.family();
-        has_request(self) || family.is_some_and(|it| it.members().any(|it| has_request(&it)))
-    }
-
     /// Assigns an epoch to a new migration, and starts timing it.
     pub(crate) fn start_timer(&self, to: Destination) -> Timer {
         self.inner.lock().start_timer(to)

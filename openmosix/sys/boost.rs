@@ -21,19 +21,24 @@ pub(crate) struct PriorityBoost(bindings::openmosix_used);
 impl PriorityBoost {
     /// Starts the boost.
     pub(crate) fn begin() -> Self {
-        Self::begin_unless(false)
+        Self::begin_if(true)
     }
 
-    /// Like [`Self::begin`], but a task whose migration `is_by_user` keeps its weight. A loop of
-    /// such requests would otherwise take more than the user's share of the home node.
-    pub(crate) fn begin_unless(is_by_user: bool) -> Self {
+    /// Like [`Self::begin`], but the task keeps its weight unless `is_boosted`.
+    pub(crate) fn begin_if(is_boosted: bool) -> Self {
         let mut used = bindings::openmosix_used::default();
         // SAFETY: Both act on `current`, and `used` is valid.
         unsafe {
-            bindings::openmosix_priority_boost(!is_by_user);
+            bindings::openmosix_priority_boost(is_boosted);
             bindings::openmosix_used(&mut used);
         }
         Self(used)
+    }
+
+    /// Boosts the current task until the value that it holds is dropped.
+    pub(crate) fn raise() {
+        // SAFETY: Acts on `current`.
+        unsafe { bindings::openmosix_priority_boost(true) };
     }
 }
 

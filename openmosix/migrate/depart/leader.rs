@@ -98,7 +98,7 @@ fn attempt(
     let has_family = family.is_some();
     let (resident, is_single) = (mm.needed(), !has_family && process.threads().count() == 1);
     // New connections take a dozen round trips, and each would wait for its turn on a busy CPU.
-    let _boost = PriorityBoost::begin_unless(process.is_moved_by_user());
+    let _boost = PriorityBoost::begin_if(process.is_migration_boosted());
     let target = match target {
         Some(target) => target,
         None if is_single && resident <= MAX_START_BYTES => {

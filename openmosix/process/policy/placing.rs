@@ -83,6 +83,8 @@ pub(crate) struct PlannedMove {
     /// The CPU time of the process at the decision, if its program starts on the target and has a
     /// slot there.
     pub(crate) exec_cpu_ns: Option<u64>,
+    /// A user has asked for this decision.
+    pub(crate) is_requested: bool,
 }
 
 impl PlannedMove {
@@ -93,6 +95,7 @@ impl PlannedMove {
             to,
             offer,
             exec_cpu_ns: None,
+            is_requested: false,
         }
     }
 }
@@ -584,6 +587,18 @@ impl Process {
             .placing
             .decision
             .map(|decision| decision.offer)
+    }
+
+    /// Returns whether the tasks at home are boosted for the current migration.
+    ///
+    /// Only the balancer's own decisions qualify. A program can cause any other migration at will,
+    /// and a loop of them would take more than its share of the home node.
+    pub(crate) fn is_migration_boosted(&self) -> bool {
+        let is_chosen = |process: &Self| {
+            let decision = process.inner.lock().placing.decision;
+            decision.is_some_and(|it| !it.is_requested)
+        };
+        is_chosen(self) || (self.family()).is_some_and(|it| it.members().any(|it| is_chosen(&it)))
     }
 
     /// Returns the percentage of time for which the process is runnable, if it has been sampled.

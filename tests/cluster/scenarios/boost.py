@@ -2,11 +2,12 @@
 """A deputy runs ahead of the other tasks at home, but gets no more than its share."""
 
 import contextlib
+import functools
 import re
 
 from clustertest.failed import Failed, expect
 from clustertest.patience import until
-from clustertest.scenario import scenario
+from clustertest.scenario import add, scenario
 
 # The weights of nice 0, 10 and -20.
 NORMAL, NICE, BOOSTED = 1024, 110, 88761
@@ -25,6 +26,16 @@ source, sink = os.open("/dev/urandom", os.O_RDONLY), os.open("/dev/null", os.O_W
 input("ready\\n")
 time.sleep(1)
 os.sendfile(sink, source, None, 1 << 30)
+"""
+
+# A line of input causes a call that needs the home node. Either thread may send the memory.
+LARGE = """import ctypes, sys, threading
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+memory, libc = b"x" * (32 << 20), ctypes.CDLL(None)
+print("ready", flush=True)
+for line in sys.stdin:
+    libc.mlock(memory, 1)
+    libc.munlockall()
 """
 SPIN = ["sh", "-c", "while :; do :; done"]
 
@@ -71,6 +82,35 @@ def requested(cluster):
         finally:
             cluster.heal(2)
     cluster.whole()
+
+
+def drained_return(number, switch, cluster):
+    home = cluster[1]
+    setting = f"/proc/hpc/admin/{switch}"
+    with (contextlib.ExitStack() as stack,
+          home.start(["nice", "-n", "10", "python3", "-SIc", LARGE], tty=True) as process):
+        def weights():
+            return {weight(home, tid) for tid in home.must(["ls", f"/proc/{process.pid}/task"]).split()}
+        process.expect("^ready", 300)
+        process.move(2)
+        stack.callback(cluster[number].write, setting, "0")
+        # This keeps the return going for half a minute.
+        cluster.omlab("limit", 1, "--rate", "8mbit")
+        try:
+            process.type("\n")
+            home.until(f"/proc/{process.pid}/migration", "to: 0\nstage: copy", 300)
+            expect("its weights", {NICE}, weights(), 1)
+            # The write ends only with the return.
+            stack.enter_context(cluster[number].start(["sh", "-c", f"echo 1 >{setting}"]))
+            until(lambda: f"its threads have the weights {weights()}", lambda: BOOSTED in weights())
+        finally:
+            cluster.omlab("limit", 1)
+        home.until(f"/proc/{process.pid}/where", "^0$", 300)
+
+
+for number, switch in ((1, "bring"), (2, "expel")):
+    add(f"boost/{switch}", f"A return for a call that needs home is not boosted until {switch} is on",
+        functools.partial(drained_return, number, switch), slow=True, debug=True)
 
 
 @scenario("boost/share", alone=True)
