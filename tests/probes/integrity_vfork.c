@@ -69,6 +69,77 @@ static void killed(void)
 	go_home();
 }
 
+static volatile int handled;
+
+static void on_signal(int number)
+{
+	handled += number;
+}
+
+static void handle_pending_signal(void)
+{
+	sigset_t none = {};
+
+	must(kill(getpid(), SIGUSR1));
+	must(kill(getpid(), SIGRTMAX));
+	signal(SIGRTMAX, SIG_IGN);
+	/* More changes than a journal holds. */
+	for (int round = 0; round < 300; round++)
+		signal(SIGRTMAX, round % 2 ? on_signal : SIG_DFL);
+	signal(SIGUSR1, on_signal);
+	must(sigprocmask(SIG_SETMASK, &none, NULL));
+	expect_equal(handled, SIGUSR1);
+	expect_away();
+}
+
+static void reset_and_exec(void)
+{
+	signal(SIGUSR1, SIG_IGN);
+	signal(SIGUSR2, SIG_IGN);
+	signal(SIGUSR2, SIG_DFL);
+	must(execl("/bin/grep", "grep", "-q", "^SigIgn:.*200$", "/proc/self/status", NULL));
+}
+
+static void handle_and_spin(void)
+{
+	signal(SIGUSR1, on_signal);
+	for (;;)
+		;
+}
+
+/* Kills the vfork() child of the parent as soon as home knows that it handles SIGUSR1. */
+static void kill_when_handling(void)
+{
+	char name[32];
+	pid_t parent = getppid(), child = 0;
+
+	snprintf(name, sizeof(name), "task/%d/children", parent);
+	await(sscanf(proc_text(parent, name), "%*d %d", &child) == 1);
+	await(strstr(proc_text(child, "status"), "200\nCapInh"));
+	must(kill(child, SIGKILL));
+}
+
+/* Home learns of the actions of blocked signals in time, although they are sent late. */
+static void actions(void)
+{
+	sigset_t all;
+	pid_t helper;
+
+	for (int number = 1; number < SIGRTMIN; number++)
+		signal(number, SIG_DFL);
+	helper = probe_helper();
+	if (!helper) {
+		kill_when_handling();
+		exit(0);
+	}
+	sigfillset(&all);
+	must(sigprocmask(SIG_SETMASK, &all, NULL));
+	expect_equal(in_vfork_child(handle_and_spin), SIGKILL);
+	expect_equal(wait_status(helper), EXITED(0));
+	expect_equal(in_vfork_child(handle_pending_signal), EXITED(0));
+	expect_equal(in_vfork_child(reset_and_exec), EXITED(0));
+}
+
 /* The sweep's state, which the vfork() child shares with its parent. */
 static volatile long number;
 static volatile bool completed;
@@ -207,4 +278,4 @@ static void sweep(void)
 	}
 }
 
-CASES(NAMED(rlimit), NAMED(traced), NAMED(killed), NAMED(sweep))
+CASES(NAMED(rlimit), NAMED(traced), NAMED(killed), NAMED(actions), NAMED(sweep))

@@ -22,6 +22,7 @@ use crate::{
     },
     sys::{
         lazy_vec::LazyVec,
+        signal,
         task::{
             self,
             KickTime, //
@@ -46,6 +47,7 @@ use core::mem::{
 };
 use kernel::{
     alloc::KVVec,
+    bindings,
     prelude::*,
     time::Delta, //
 };
@@ -59,6 +61,29 @@ const DELAY_MS: i64 = 250;
 /// The most layout changes between two replies. Each adds up to two mappings at home, where the
 /// permit has checked that there is room for them.
 const MAX_LAYOUT_CHANGES: u32 = 1024;
+
+const SIG_DFL: u64 = 0;
+const SIG_IGN: u64 = 1;
+const IGNORED_BY_DEFAULT: [u32; 4] = [
+    bindings::SIGCHLD,
+    bindings::SIGCONT,
+    bindings::SIGURG,
+    bindings::SIGWINCH,
+];
+
+/// Returns whether `entry` has no effect until the current task changes its signal mask.
+fn is_dormant(entry: &Deferred) -> bool {
+    let &Deferred::Action { signal, action } = entry else {
+        return false;
+    };
+    // An action that ignores a signal also discards it while it is blocked.
+    let discards = match action.handler {
+        SIG_DFL => IGNORED_BY_DEFAULT.contains(&signal),
+        handler => handler == SIG_IGN,
+    };
+    let bit = 1u64.checked_shl(signal.wrapping_sub(1));
+    !discards && bit.is_some_and(|bit| signal::blocked() & bit != 0)
+}
 
 /// Encoded entries, in a buffer that does not grow.
 #[derive(Default)]
@@ -92,7 +117,7 @@ impl Put for EntryBuffer {
     }
 }
 
-/// The journal of a thread that has been allowed to keep one at least once.
+/// The journal of a thread that has kept one at least once.
 pub(super) struct JournalState {
     entries: EntryBuffer,
     table: DescriptorTable,
@@ -110,12 +135,10 @@ impl JournalState {
     }
 
     /// Appends an entry, and returns whether the journal is full. Returns `None` if the entry has to
-    /// be sent at once.
-    fn push(&mut self, entry: Deferred) -> Option<bool> {
+    /// be sent at once. An entry that `is_exempt` needs no permit.
+    fn push(&mut self, entry: Deferred, is_exempt: bool) -> Option<bool> {
         self.table.note(&entry);
-        self.permit
-            .journal
-            .then(|| self.entries.push(entry).ok())??;
+        (self.permit.journal || is_exempt).then(|| self.entries.push(entry).ok())??;
         if entry.changes_layout() {
             self.layout_changes += 1;
             self.permit.layout &= self.layout_changes < MAX_LAYOUT_CHANGES;
@@ -192,10 +215,21 @@ impl LocalCalls {
 
     /// Appends an entry to the journal, or sends it now if the thread keeps none.
     pub(in crate::guest) fn record(&self, entry: Deferred) -> Result {
-        match self.with_journal(|journal| journal.push(entry)) {
+        self.enter(entry, false)
+    }
+
+    fn enter(&self, entry: Deferred, is_exempt: bool) -> Result {
+        match self.with_journal(|journal| journal.push(entry, is_exempt)) {
             Some(false) => self.schedule_flush(),
             Some(true) => self.flush()?,
             None => {
+                // The entry must not overtake the exempt ones.
+                if self
+                    .with_journal(|it| it.entries.0.first().copied())
+                    .is_some()
+                {
+                    self.flush()?;
+                }
                 let mut bytes = [0; ENTRY_LEN];
                 entry.put(&mut bytes.as_mut_slice())?;
                 self.send_entries(&bytes)?;
@@ -215,10 +249,16 @@ impl LocalCalls {
 
     /// Sends a change of the signal mask or of an action at once: the sender of a signal may have
     /// only waited a moment for it.
+    ///
+    /// A `vfork()` child may reset all actions while it blocks all signals. Those entries that
+    /// have no effect yet wait for the next message.
     pub(in crate::guest) fn send_signal_state(&self, entry: Deferred) -> Result {
         // A program may look at a file to learn of a signal that it has missed. That look must not
         // precede the entry at home.
         self.drop_view();
+        if self.is_vfork_child && is_dormant(&entry) && self.allocate_journal().is_ok() {
+            return self.enter(entry, true);
+        }
         self.record(entry)?;
         self.flush()
     }

@@ -79,12 +79,13 @@ CASES = (
     Case("vfork rlimit", "A vfork() child sets a resource limit before execve()"),
     Case("vfork traced", "A traced vfork() child exits after a failed execve()"),
     Case("vfork killed", "The parent of a killed vfork() child survives"),
+    Case("vfork actions", "A vfork() child changes the actions of blocked signals"),
 )
 
 # The scenarios that run on the debug kernel.
 DEBUG = ("read-only-tmpfs-threads", "stores-disk-exec", "member-dies-4", "truncated-disk",
          "signalled-lock-pi", "closed-fd", "map-fixed", "vfork/rlimit", "vfork/killed",
-         "limits/stack-thread")
+         "vfork/actions", "limits/stack-thread")
 
 for case in CASES:
     for variant in case.quick + case.slow + case.long:
