@@ -71,6 +71,8 @@ points! {
     ReturnMemory = "return-memory";
     /// A page is fetched from the peer.
     Fetch = "fetch";
+    /// Home does not answer a guest's request for the pages of a file.
+    FetchStall = "fetch-stall";
     /// An operation that is retried on `ENOMEM` runs out of memory.
     Memory = "memory";
     /// A guest creates its side of a thread or a child.

@@ -355,6 +355,9 @@ impl Deputy {
     #[inline(never)]
     pub(super) fn send_file_pages(&self, frame: &Frame) -> Result {
         fault_inject::hit(Point::Fetch)?;
+        if fault_inject::hit(Point::FetchStall).is_err() {
+            return Ok(());
+        }
         let fetch: pages::FetchFile = frame.read()?;
         let count = fetch.count.clamp(1, (BULK / PAGE) as u64) as usize;
         let held = retry::on_enomem(Deadline::ms(PEER_TIMEOUT_MS), || {

@@ -6,6 +6,7 @@ import contextlib
 from clustertest.failed import Failed, expect
 from clustertest.kit import program_text
 from clustertest.scenario import scenario
+from fixtures.fileops import injected
 from fixtures.mappings import PROMPTLY
 
 READS = "cat /sys/class/net/e*/statistics/rx_bytes"
@@ -60,6 +61,28 @@ def together(cluster):
         home.must(["rm", path])
     if not TOGETHER_BYTES <= received < 2 * TOGETHER_BYTES:
         raise Failed(f"{TOGETHER_GUESTS} guests have received {received} bytes for {TOGETHER_BYTES}", 2)
+
+
+@scenario("homefiles/stalled", cpus=2, slow=True, debug=True)
+def stalled(cluster):
+    """A guest fetches a page itself if another guest's request for it gets no answer."""
+    home, middle = cluster[1], 64 << 20
+    with contextlib.ExitStack() as stack:
+        path = home.shell("file=$(mktemp /var/tmp/stalled.XXXXXX); printf A >$file; truncate -s 1G $file; echo $file").strip()
+        stack.callback(home.must, ["rm", path])
+        argv = ["python3", "-SIc", program_text("homefiles/pages.py"), path]
+        first, second = guests = [stack.enter_context(home.start(argv, tty=True)) for _ in range(2)]
+        for guest in guests:
+            guest.expect("^ready", 300)
+            guest.move(2)
+            # This fetches the code that reads the mapping.
+            guest.type(f"{middle}\n")
+            guest.expect(f"byte {middle} is 0", 300)
+        with injected(home, "fetch-stall"):
+            first.type("0\n")
+        second.type("0\n")
+        second.expect("byte 0 is 65", PROMPTLY)
+        cluster[2].shell("grep -qs read_pages /proc/[0-9]*/stack")
 
 
 READER = program_text("homefiles/reader.py")
