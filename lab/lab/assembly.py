@@ -8,7 +8,7 @@ import time
 
 from lab import monitor, network, place
 
-LIMIT = 180        # seconds in which a booting node must show progress, on a busy computer
+LIMIT = 180        # seconds in which a booting node must show progress, unless --boot-timeout is given
 LIMIT_DEBUG = 600  # the same with a debug kernel
 PERIODS = 10       # limits after which even a node that keeps printing has failed
 # The number of nodes that boot at once. More would only slow each other down.
@@ -106,9 +106,9 @@ async def all_of(tasks, what, limit):
             task.cancel()
 
 
-async def up(nodes, fresh, debug, say):
+async def up(nodes, fresh, debug, say, timeout=None):
     """Power the nodes FRESH on, and wait until they and the others that can be seen see each other."""
-    limit = LIMIT_DEBUG if debug else LIMIT
+    limit = timeout or (LIMIT_DEBUG if debug else LIMIT)
     start = time.monotonic()
     say("powering on %s" % ", ".join("node %d" % node.number for node in fresh))
     turns = asyncio.Semaphore(AT_ONCE)

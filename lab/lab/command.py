@@ -8,8 +8,9 @@ import re
 import signal
 import subprocess
 import sys
+from collections.abc import Callable
 
-from lab import counting, network, place, quota, transfer, web
+from lab import counting, hardware, network, place, quota, transfer, web
 from lab.cluster import Cluster, NotUp, say
 from lab.execute import Execution
 from lab.stall import LONGEST
@@ -176,6 +177,14 @@ def mebibytes(text):
     return size
 
 
+def for_nodes(parse_value: Callable[[str], int]) -> Callable[[str], hardware.Setting]:
+    """Return a parser for NODE=VALUE, or for a plain VALUE, which applies to all nodes."""
+    def parse(text: str) -> hardware.Setting:
+        node, equals, value = text.rpartition("=")
+        return node_number(node) if equals else None, parse_value(value)
+    return parse
+
+
 def rate(text):
     """RATE: checked here, so that mistakes show early."""
     try:
@@ -222,8 +231,13 @@ def parser():
 
     up = command("up")
     up.add_argument("--nodes", type=count(64), default=2, metavar="N", help="number of nodes (default: 2)")
-    up.add_argument("--cpus", type=count(64), default=1, metavar="C", help="CPUs of each (default: 1)")
-    up.add_argument("--mem", type=mebibytes, default=2048, metavar="M", help="memory of each: MiB, or 2G (default: 2G)")
+    up.add_argument("--cpus", type=for_nodes(count(64)), action="append", default=[], metavar="[NODE=]C",
+                    help="CPUs of all nodes, or of one: 2=4; may be repeated (default: 1)")
+    up.add_argument("--mem", type=for_nodes(mebibytes), action="append", default=[], metavar="[NODE=]M",
+                    help="memory of all nodes, or of one, in MiB or as 2G: 1=512; may be repeated (default: 2G)")
+    up.add_argument("--boot-timeout", type=count(86400), default=os.environ.get("OMLAB_BOOT_TIMEOUT") or None,
+                    metavar="SECONDS", help="time in which a booting node must show progress "
+                    "(default: $OMLAB_BOOT_TIMEOUT, or 180, or 600 with --debug)")
     up.add_argument("--accel", choices=("auto", "kvm", "tcg"), default="auto",
                     help="auto (default) takes KVM if a guest really boots with it in time, else TCG")
     up.add_argument("--rate", type=rate, metavar="RATE",
@@ -296,6 +310,8 @@ def do_up(cluster, options):
     for number, value in options.models + options.appends:
         if number > options.nodes:
             raise place.Failure("%s for node %d, and there are %d nodes" % (value, number, options.nodes))
+    cpus = hardware.per_node("--cpus", options.cpus, options.nodes, hardware.DEFAULT_CPUS)
+    mem = hardware.per_node("--mem", options.mem, options.nodes, hardware.DEFAULT_MEM)
     appends = {number: " ".join(text for node, text in options.appends if node == number)
                for number, _ in options.appends}
     # The kernel clears its LA57 flag briefly while it identifies the processor, and KASAN reports
@@ -313,7 +329,7 @@ def do_up(cluster, options):
         counting.read_functions(os.path.realpath(kernel))  # Fail before anything boots.
     cluster.up(lock, {
         "plugin": counting.build_plugin() if options.count else None, "accel": "tcg" if options.count else options.accel,
-        "nodes": options.nodes, "cpus": options.cpus, "mem": options.mem, "rate": options.rate,
+        "nodes": options.nodes, "cpus": cpus, "mem": mem, "rate": options.rate, "boot_timeout": options.boot_timeout,
         "debug": options.debug, "shares": options.shares, "quotas": quotas, "kernel": os.path.realpath(kernel),
         "image": image, "page_levels": options.page_levels, "models": dict(options.models), "appends": appends})
     return 0
@@ -410,8 +426,9 @@ def do_status(cluster, options):
     if options.json:
         print(json.dumps(status, indent=1))
     else:
-        print("cluster %s: %d nodes, %d CPUs and %d MiB each, %s%s" % (
-            status["name"], len(status["nodes"]), status["cpus"], status["mem"], status["accel"],
+        print("cluster %s: %d nodes, %s, %s%s" % (
+            status["name"], len(status["nodes"]),
+            hardware.describe([(node["cpus"], node["mem"]) for node in status["nodes"]]), status["accel"],
             ", %s" % status["rate"] if status["rate"] else ""))
         print("%-5s %-10s %-8s %-8s %-6s %s" % ("node", "address", "state", "network", "quota", "reports"))
         for node in status["nodes"]:

@@ -13,7 +13,7 @@ import socket
 import sys
 import traceback
 
-from lab import accel, assembly, frame, kit, network, place
+from lab import accel, assembly, frame, hardware, kit, network, place
 from lab.node import Gone, Node
 from lab.stall import stall
 from lab.switch import Switch
@@ -94,10 +94,10 @@ class Client:
             for node in cluster.nodes:
                 node.network = switch
         config["kit"] = kit.make(os.getcwd(), config)
-        self.say("%d nodes: %d CPU%s and %d MiB each, %s" % (
-            config["nodes"], config["cpus"], "s" * (config["cpus"] > 1), config["mem"],
+        self.say("%d nodes: %s, %s" % (
+            config["nodes"], hardware.describe([(node.cpus, node.mem) for node in cluster.nodes]),
             {"kvm": "KVM", "tcg": "QEMU's TCG"}[config["accel"]]))
-        await assembly.up(cluster.nodes, cluster.nodes, config["debug"], self.say)
+        await assembly.up(cluster.nodes, cluster.nodes, config["debug"], self.say, config["boot_timeout"])
         self.reply()
 
     async def do_start(self, node, cpus, without, kernel, model, append):
@@ -106,9 +106,10 @@ class Client:
         if node.state != "off":
             raise place.Failure("node %d is already on" % node.number)
         config = self.cluster.config
-        node.cpus, node.without, node.kernel = cpus or config["cpus"], without, kernel or config["kernel"]
+        node.cpus = cpus or config["cpus"][node.number - 1]
+        node.without, node.kernel = without, kernel or config["kernel"]
         node.choose(model, append)
-        await assembly.up(self.cluster.nodes, [node], self.cluster.config["debug"], self.say)
+        await assembly.up(self.cluster.nodes, [node], config["debug"], self.say, config["boot_timeout"])
         self.reply()
 
     async def do_kill(self, node):
@@ -154,10 +155,12 @@ class Client:
     async def do_status(self):
         """What the cluster is like; the reports are found by the asker."""
         config = self.cluster.config
-        self.reply(accel=config["accel"], cpus=config["cpus"], mem=config["mem"], rate=config["rate"],
+        # The cluster's own cpus and mem are those with which node 1 first booted.
+        self.reply(accel=config["accel"], cpus=config["cpus"][0], mem=config["mem"][0], rate=config["rate"],
                    kernel=config["kernel"], count=bool(config["plugin"]),
                    nodes=[{"node": node.number, "state": node.state, "address": network.address(node.number),
-                           "network": "cut" if node.cut else "on", "quota": node.quota.percent}
+                           "network": "cut" if node.cut else "on", "quota": node.quota.percent,
+                           "cpus": node.cpus, "mem": node.mem}
                           for node in self.cluster.nodes])
 
     async def do_down(self):

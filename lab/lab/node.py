@@ -31,7 +31,8 @@ class Node:
         self.state = "off"
         self.network = network      # or a Switch
         self.cut = False
-        self.cpus, self.without, self.kernel = config["cpus"], (), config["kernel"]
+        self.cpus, self.mem = config["cpus"][number - 1], config["mem"][number - 1]
+        self.without, self.kernel = (), config["kernel"]
         self.choose(None, None)
         self.quota = Quota(config.get("quotas", {}).get(str(number), 100))
         self.hello = None
@@ -71,7 +72,7 @@ class Node:
                 # QEMU's HPET keeps ticking after Linux has shut it down, and wakes the main loop each time.
                 "-nographic", "-no-reboot", "-machine", "pc,hpet=off",
                 *accel.options(config["accel"], self.without, self.model),
-                "-smp", str(self.cpus), "-m", str(config["mem"]),
+                "-smp", str(self.cpus), "-m", str(self.mem),
                 "-kernel", self.kernel, "-append", append,
                 "-device", "virtio-rng-pci",
                 "-chardev", "file,id=console,append=on,path=node%d.console" % self.number,

@@ -27,7 +27,7 @@ class VirtualTime(asyncio.SelectorEventLoop):
 
 
 class Boot(unittest.TestCase):
-    def boot(self, seconds, progress=lambda node: 0):
+    def boot(self, seconds, progress=lambda node: 0, timeout=None):
         """Boot nodes that take so many seconds each. Return the most that were booting at once."""
         nodes = [types.SimpleNamespace(number=number, state="off", cut=False, append="", monitor=None)
                  for number in range(1, len(seconds) + 1)]
@@ -43,7 +43,7 @@ class Boot(unittest.TestCase):
         with mock.patch.multiple(assembly, wake=wake, see=mock.AsyncMock(), AT_ONCE=4, progress=progress), \
                 mock.patch.object(assembly.monitor, "processors", mock.AsyncMock(return_value="RIP=1")), \
                 asyncio.Runner(loop_factory=VirtualTime) as runner:
-            runner.run(assembly.up(nodes, nodes, False, lambda _: None))
+            runner.run(assembly.up(nodes, nodes, False, lambda _: None, timeout))
         return max(booting)
 
     def test_many_slow_nodes(self):
@@ -54,6 +54,11 @@ class Boot(unittest.TestCase):
         self.boot([5 * assembly.LIMIT], lambda _: next(printed))
         with self.assertRaisesRegex(place.Failure, "not within 1800 s"):
             self.boot([11 * assembly.LIMIT], lambda _: next(printed))
+
+    def test_the_timeout_replaces_the_limit(self):
+        self.assertEqual(self.boot([3 * assembly.LIMIT], timeout=4 * assembly.LIMIT), 1)
+        with self.assertRaisesRegex(place.Failure, "not within 20 s"):
+            self.boot([21], timeout=10)
 
     def test_a_node_that_hangs_is_named(self):
         with self.assertRaisesRegex(place.Failure, "the agent of node 6\nprocessors of node 6:\nRIP=1$"):

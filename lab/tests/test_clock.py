@@ -16,7 +16,7 @@ class Answering(node.Node):
     """A node without a machine, which answers each question for its clock a little later."""
 
     def __init__(self, ahead):
-        super().__init__(1, {"cpus": 1, "kernel": ""}, ())
+        super().__init__(1, {"cpus": [1], "mem": [128], "kernel": ""}, ())
         self.ahead = ahead
         self.asked = self.open = self.most_open = 0
 

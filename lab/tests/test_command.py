@@ -6,7 +6,7 @@ import io
 import unittest
 from unittest import mock
 
-from lab import command, network, place
+from lab import command, hardware, network, place
 
 
 def parse(line):
@@ -14,19 +14,42 @@ def parse(line):
     return command.parser().parse_args(line.split())
 
 
+def configuration(line):
+    """Return the configuration with which an `up` command starts its cluster."""
+    cluster = mock.Mock()
+    with mock.patch.object(command, "build", return_value=["kernel", "image"]):
+        command.do_up(cluster, parse(line))
+    return cluster.up.call_args.args[1]
+
+
 class Lines(unittest.TestCase):
     def test_up_as_it_is_documented(self):
         options = parse("up --nodes 3 --cpus 2 --mem 1G --accel tcg --rate 1gbit --debug --name mine "
                         "--share /tmp:/there --share /:/root --quota 2=40")
         self.assertEqual((options.nodes, options.cpus, options.mem, options.accel, options.rate, options.debug),
-                         (3, 2, 1024, "tcg", "1gbit", True))
+                         (3, [(None, 2)], [(None, 1024)], "tcg", "1gbit", True))
         self.assertEqual(options.shares, [{"host": "/tmp", "guest": "/there"}, {"host": "/", "guest": "/root"}])
         self.assertEqual((options.name, options.quotas), ("mine", [(2, 40)]))
 
     def test_up_without_options(self):
-        options = parse("up")
-        self.assertEqual((options.nodes, options.cpus, options.mem, options.accel, options.rate, options.debug),
-                         (2, 1, 2048, "auto", None, False))
+        config = configuration("up")
+        self.assertEqual([config[key] for key in ("nodes", "cpus", "mem", "accel", "rate", "debug")],
+                         [2, [1, 1], [2048, 2048], "auto", None, False])
+
+    def test_unequal_nodes(self):
+        config = configuration("up --nodes 3 --cpus node2=4 --cpus 2 --mem 1=512 --mem 2=3G")
+        self.assertEqual((config["cpus"], config["mem"]), ([2, 4, 2], [512, 3072, 2048]))
+        with self.assertRaisesRegex(place.Failure, "--mem for node 3, and there are 2 nodes"):
+            configuration("up --mem 3=1G")
+
+    def test_description_of_the_hardware(self):
+        self.assertEqual(hardware.describe([(2, 512), (2, 512)]), "2 CPUs and 512 MiB each")
+        self.assertEqual(hardware.describe([(1, 512), (4, 3072)]), "1 CPU and 512 MiB, 4 CPUs and 3072 MiB")
+
+    def test_boot_timeout(self):
+        for variable, line, seconds in (("", "up", None), ("400", "up", 400), ("400", "up --boot-timeout 30", 30)):
+            with mock.patch.dict("os.environ", OMLAB_BOOT_TIMEOUT=variable):
+                self.assertEqual(configuration(line)["boot_timeout"], seconds)
 
     def test_page_levels(self):
         self.assertEqual(parse("up").page_levels, 4)
@@ -56,6 +79,7 @@ class Lines(unittest.TestCase):
     def test_mistakes(self):
         for line in ("", "up --nodes 0", "up --nodes 65", "up --mem 64M", "up --accel xen", "up --rate fast", "up --rate 0bit",
                      "up --share /tmp", "up --share /no/such:/there", "up --share /tmp:there", "up --quota 2=4", "up --node 3",
+                     "up --cpus 1=", "up --cpus =2", "up --cpus 0=2", "up --mem 1=64", "up --boot-timeout 0",
                      "start 1 --without a,b", "start 1 --cpus 0", "up --model Haswell", "up --model 1=", "up --append 1",
                      "cut", "cut 0", "cut nodes", "quota 1", "quota 1 101", "push 1 here", "count --match (", "count --mips 0", "dance"):
             with self.subTest(line), contextlib.redirect_stderr(io.StringIO()), self.assertRaises(SystemExit) as end:
