@@ -41,6 +41,11 @@ def make(cluster, config):
                 shutil.copy(tool.path, os.path.join(directory, name))
             elif tool.is_file() and os.access(tool.path, os.X_OK):
                 shutil.copy(tool.path, os.path.join(root, "sbin"), follow_symlinks=False)
+    module = os.path.join(place.TOP, "tools", "wide", "sitecustomize.py")
+    if os.path.isfile(module):  # mosrun --wide adds its directory to PYTHONPATH
+        directory = os.path.join(root, "lib", "openmosix", "wide", "python")
+        os.makedirs(directory)
+        shutil.copy(module, directory)
     count = config["nodes"]
     write(home, "hosts", "127.0.0.1\tlocalhost\n" + "".join(
         "%s\tnode%d\n" % (network.address(n), n) for n in range(1, count + 1)))
