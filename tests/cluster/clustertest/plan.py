@@ -5,6 +5,10 @@ from typing import NamedTuple
 
 TIERS = ("all", "quick", "slow", "long", "debug")
 
+# The CPUs and MiB of a small home node, a server and a desktop. The debug kernel needs more memory for itself.
+UNEQUAL = ((1, 512), (4, 4096), (2, 1280))
+UNEQUAL_DEBUG = ((1, 768), (4, 5120), (2, 1792))
+
 
 def tier(name, scenarios):
     """Return the scenarios of a tier, in their order."""
@@ -33,9 +37,18 @@ class Kind(NamedTuple):
     nodes: int
     cpus: int
     idle: bool
+    unequal: bool = False
+
+    def options(self, debug: bool) -> list[str]:
+        """Return the options of `omlab up` that give single nodes their own size."""
+        sizes = (UNEQUAL_DEBUG if debug else UNEQUAL) if self.unequal else ()
+        return [option for number, (cpus, mem) in enumerate(sizes, 1)
+                for option in ("--cpus", f"{number}={cpus}", "--mem", f"{number}={mem}")]
 
     def suffix(self, usual_nodes):
         """Return the text that distinguishes the name of this cluster."""
+        if self.unequal:
+            return "-unequal"
         return (
             (f"-{self.nodes}" if self.nodes != usual_nodes else "")
             + (f"-smp{self.cpus}" if self.cpus > 1 else "")
@@ -53,6 +66,9 @@ def batches(scenarios, nodes, jobs):
     shared, alone = {}, {}
     for one in scenarios:
         shares = jobs > 1 and not one.alone
-        kind = Kind(max(one.nodes, nodes), one.cpus, shares and one.idle and one.cpus == 1)
+        if one.unequal:
+            kind = Kind(len(UNEQUAL), cpus=1, idle=False, unequal=True)
+        else:
+            kind = Kind(max(one.nodes, nodes), one.cpus, shares and one.idle and one.cpus == 1)
         (shared if shares else alone).setdefault(kind, []).append(one)
     return shared, alone

@@ -28,6 +28,7 @@ class Scenario:
     long: bool = False    # only `make test-full` runs it
     debug: bool = False   # it represents its file in `make test-debug`: see plan.py
     idle: bool = False    # it mostly waits for timeouts, so a busy host hardly slows it down
+    unequal: bool = False  # it needs the nodes of plan.UNEQUAL, whatever `nodes` and `cpus` say
     file: str = ""        # the file that declares it, relative to scenarios/
 
     @property

@@ -9,12 +9,12 @@ from clustertest.failed import expect
 from clustertest.kit import program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import scenario
-from fixtures.balance import LOCK, balanced, burning, heard, reason, ruled, why
+from fixtures.balance import LOCK, balanced, burning, reason, ruled, watch, why
 from fixtures.members import switched
+from fixtures.room import oom_kills, slice_limit, started
 
 LOAD = "/proc/hpc/nodes/1/load"
 STARTS = 3  # placements after which the kernel knows the cost of a start
-UPDATES = 10  # gossip messages during which a process that must stay is watched
 
 SCRIPT = program_text("gain/script.sh")
 READER = program_text("gain/reader.py")
@@ -161,12 +161,6 @@ def unlock(process):
     process.node.write("/proc/%d/lock" % process.pid, "0")
 
 
-def watch(node):
-    """Let the balancer decide several times."""
-    enough = heard(node) + UPDATES
-    until(lambda: "too few gossip messages", lambda: heard(node) >= enough)
-
-
 @scenario("gain/alone", nodes=3, alone=True, slow=True)
 def alone(cluster):
     """The only busy process stays, although it has started its threads late and feeds a light program."""
@@ -180,19 +174,20 @@ def alone(cluster):
 
 @scenario("gain/memory-max", nodes=3, alone=True, slow=True)
 def memory_max(cluster):
-    """A node whose guests have a hard limit on memory refuses the balancer's processes, but not a user's."""
-    home, limit = cluster[1], "/sys/fs/cgroup/openmosix.slice/memory.max"
-    with contextlib.ExitStack() as stack:
-        for node in cluster[2], cluster[3]:
-            node.write("/sys/fs/cgroup/cgroup.subtree_control", "+memory")
-            node.write(limit, "64M")
-            stack.callback(node.write, limit, "max")
-        stack.enter_context(burning(home, 2, LOCK))
-        [job] = stack.enter_context(burning(home, 1))
-        stack.enter_context(balanced(cluster))
-        until(lambda: job.proc("why"), lambda: any(past[4] == "a limit is reached" for past in why(job)[1]))
-        expect("migrations", "0", job.proc("nmigs"), 1, job.proc("why"))
-        job.move(2)
+    """The balancer sends a node with a limit on its guests' memory only the processes that fit."""
+    home = cluster[1]
+    with (oom_kills(cluster), slice_limit(cluster[2], "memory.max", "64M"),
+          slice_limit(cluster[3], "memory.max", "64M"), started(cluster) as large):
+        large.run("malloc 96", "spin 1")
+        with burning(home, 2, LOCK), burning(home, 1) as [small], balanced(cluster):
+            until(lambda: small.proc("why"), lambda: small.where() != "0")
+            until(lambda: large.process.proc("why"), lambda: why(large.process)[0]["why"] not in ("unseen", "young"))
+            watch(home)
+            expect("migrations", "0", large.process.proc("nmigs"), 1, large.process.proc("why"))
+            # Only the size was in the way.
+            large.run("verify", "free", "malloc 8")
+            until(lambda: large.process.proc("why"), lambda: large.process.where() != "0")
+            large.finish()
 
 
 @scenario("gain/loss", nodes=3, alone=True)
