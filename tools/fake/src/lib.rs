@@ -133,6 +133,7 @@ impl Tree {
             ("migfilter", "0\n"),
             ("mignodes", "\n"),
             ("migpolicy", "0\n"),
+            ("resources", "0 0 0\n"),
             ("why", "node: 0\nsince_ms: 59000\nwhy: best\n"),
         ] {
             self.write(&format!("proc/{process}/{name}"), content);

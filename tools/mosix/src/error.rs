@@ -143,6 +143,8 @@ pub enum Error {
     NoAnswer(String),
     /// Not all have left when the waiting ended; who is left.
     Left(String),
+    /// No node has room for a job; the cause and the remedy.
+    NoRoom(String),
     /// A question that has no answer, for example an unknown address.
     NotFound(String),
     /// A word on the command line that makes no sense.
@@ -209,6 +211,7 @@ impl fmt::Display for Error {
             | Self::NotFound(what)
             | Self::Usage(what)
             | Self::NoAnswer(what)
+            | Self::NoRoom(what)
             | Self::Checkpoint { text: what, .. }
             | Self::Left(what) => f.write_str(what),
             Self::NotRoot => f.write_str("this command requires root privileges; run it with sudo"),

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Leaving in order: guests are sent away, or own processes brought home.
 
+mod stranded;
+
 use std::fmt;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -11,6 +13,8 @@ use serde::Serialize;
 
 use crate::error::{Error, Result};
 use crate::system::{System, write_once};
+pub use stranded::Stranded;
+use stranded::Watch;
 
 /// The kernel's word for a wait that somebody else has ended.
 const ECANCELED: i32 = 125;
@@ -72,6 +76,24 @@ impl fmt::Display for Left {
     }
 }
 
+/// What a drain reports while it waits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Report {
+    /// The number of remaining processes has changed.
+    Remaining(Left),
+    /// A process fits nowhere else.
+    Stranded(Stranded),
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Remaining(left) => left.fmt(f),
+            Self::Stranded(process) => process.fmt(f),
+        }
+    }
+}
+
 impl System {
     /// How many processes have yet to leave, or to come home.
     pub fn left(&self) -> Result<Left> {
@@ -79,26 +101,24 @@ impl System {
         Ok(Left { guests: count(Leave::Expel)?, away: count(Leave::Bring)? })
     }
 
-    /// Send guests away and bring own processes home, both at once, and wait until all are where
-    /// they should be, at most `limit`, or until somebody gives up. `tell` hears how many are left.
+    /// Sends guests away and brings own processes home, both at once. Waits until all have arrived,
+    /// `limit` is over, or `gives_up` returns true. `tell` gets the progress.
     pub fn drain(
         &self,
         limit: Option<Duration>,
         gives_up: impl Fn() -> bool,
-        mut tell: impl FnMut(Left),
+        mut tell: impl FnMut(Report),
     ) -> Result<()> {
+        const BOTH: [Leave; 2] = [Leave::Expel, Leave::Bring];
+
         self.require_root()?;
         self.me()?.ok_or(Error::Off)?;
-        let (tells, ends) = mpsc::channel();
-        for leave in [Leave::Expel, Leave::Bring] {
-            let (system, tells) = (self.clone(), tells.clone());
-            thread::spawn(move || tells.send(system.leave(leave, None)));
-        }
-        let (start, mut told, mut waiting) = (Instant::now(), None, 2);
+        let (mut watch, ends) = (Watch::new(self, &BOTH), self.request(&BOTH));
+        let (start, mut told, mut waiting) = (Instant::now(), None, BOTH.len());
         while waiting > 0 {
             match ends.recv_timeout(LOOK) {
-                Ok(done) => {
-                    done?;
+                Ok((leave, written)) => {
+                    self.conclude(leave, written, &watch)?;
                     waiting -= 1;
                 }
                 Err(_) if gives_up() || limit.is_some_and(|limit| start.elapsed() >= limit) => {
@@ -106,7 +126,7 @@ impl System {
                     if left == Left::default() {
                         break;
                     }
-                    return Err(Error::Left(format!(
+                    return Err(watch.error(format!(
                         "{left}; draining continues in the background until 'openmosix resume' \
                          cancels it"
                     )));
@@ -114,8 +134,9 @@ impl System {
                 Err(_) => {
                     let left = self.left()?;
                     if told.replace(left) != Some(left) {
-                        tell(left);
+                        tell(Report::Remaining(left));
                     }
+                    watch.newly_stranded().into_iter().for_each(|it| tell(Report::Stranded(it)));
                 }
             }
         }
@@ -156,30 +177,54 @@ impl System {
         Ok(())
     }
 
-    /// Have them leave, and wait until all have, at most `limit`.
-    pub fn leave(&self, leave: Leave, limit: Option<Duration>) -> Result<()> {
+    /// Starts `leave`, and waits at most `limit` for its end. `tell` gets each process that fits
+    /// nowhere else once.
+    pub fn leave(
+        &self,
+        leave: Leave,
+        limit: Option<Duration>,
+        mut tell: impl FnMut(Stranded),
+    ) -> Result<()> {
         self.require_openmosix()?;
-        let path = self.hpc(leave.file());
-        let done = match limit {
-            None => write_once(&path, "1\n"),
-            Some(limit) => {
-                // The kernel waits in the write; who waits no longer ends with the program.
-                let (tell, told) = mpsc::channel();
-                let path = path.clone();
-                thread::spawn(move || tell.send(write_once(&path, "1\n")));
-                told.recv_timeout(limit).unwrap_or_else(|_| Err(ErrorKind::Interrupted.into()))
+        let leaves = [leave];
+        let (mut watch, ends) = (Watch::new(self, &leaves), self.request(&leaves));
+        let start = Instant::now();
+        let written = loop {
+            let remaining = limit.map_or(Duration::MAX, |it| it.saturating_sub(start.elapsed()));
+            match ends.recv_timeout(remaining.min(LOOK)) {
+                Ok((_, written)) => break written,
+                Err(_) if remaining <= LOOK => break Err(ErrorKind::Interrupted.into()),
+                Err(_) => watch.newly_stranded().into_iter().for_each(&mut tell),
             }
         };
-        match done {
-            Err(error) if error.kind() == ErrorKind::Interrupted => {
-                let left = self.number_hpc(leave.file())?;
-                if left == 0 { Ok(()) } else { Err(Error::Left(leave.who(left))) }
-            }
+        self.conclude(leave, written, &watch)
+    }
+
+    /// Writes the requests, and returns a channel for their results. The kernel waits in the write,
+    /// so each has a thread, which ends with the program at the latest.
+    fn request(&self, leaves: &[Leave]) -> mpsc::Receiver<(Leave, io::Result<()>)> {
+        let (sender, receiver) = mpsc::channel();
+        for &leave in leaves {
+            let (path, sender) = (self.hpc(leave.file()), sender.clone());
+            thread::spawn(move || sender.send((leave, write_once(&path, "1\n"))));
+        }
+        receiver
+    }
+
+    /// Interprets the result of a request.
+    fn conclude(&self, leave: Leave, written: io::Result<()>, watch: &Watch) -> Result<()> {
+        let prefix = match written {
+            Ok(()) if self.stranded(leave).is_empty() => return Ok(()),
+            Ok(()) => "",
+            Err(error) if error.kind() == ErrorKind::Interrupted => "",
             Err(error) if error.raw_os_error() == Some(ECANCELED) => {
-                let who = leave.who(self.number_hpc(leave.file())?);
-                Err(Error::Left(format!("the operation was cancelled: {who}")))
+                "the operation was cancelled: "
             }
-            other => other.map_err(|error| Error::io(path, error)),
+            Err(error) => return Err(Error::io(self.hpc(leave.file()), error)),
+        };
+        match self.number_hpc(leave.file())? {
+            0 if prefix.is_empty() => Ok(()),
+            left => Err(watch.error(format!("{prefix}{}", leave.who(left)))),
         }
     }
 }
@@ -193,12 +238,12 @@ mod tests {
     fn the_kernel_is_asked() {
         let tree = Tree::cluster();
         let system = System::at(tree.root());
-        system.leave(Leave::Expel, None).unwrap();
+        system.leave(Leave::Expel, None, |_| ()).unwrap();
         assert_eq!(tree.read("proc/hpc/admin/expel"), "1\n");
-        system.leave(Leave::Bring, Some(Duration::from_secs(20))).unwrap();
+        system.leave(Leave::Bring, Some(Duration::from_secs(20)), |_| ()).unwrap();
         assert_eq!(tree.read("proc/hpc/admin/bring"), "1\n");
         assert!(matches!(
-            System::at(Tree::new().root()).leave(Leave::Bring, None),
+            System::at(Tree::new().root()).leave(Leave::Bring, None, |_| ()),
             Err(Error::NoKernel)
         ));
     }

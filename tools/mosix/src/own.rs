@@ -76,7 +76,7 @@ impl System {
     }
 
     /// Returns the node mask of the calling process.
-    pub(crate) fn own_mask(&self) -> Result<Mask> {
+    pub fn own_mask(&self) -> Result<Mask> {
         let path = |file| self.path("proc/self").join(file);
         let read = |file| fs::read_to_string(path(file)).map_err(|it| Error::io(path(file), it));
         if read("migfilter")?.trim() == "0" {

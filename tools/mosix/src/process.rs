@@ -184,6 +184,11 @@ impl<'a> Process<'a> {
         self.stat().map(|stat| stat.state)
     }
 
+    /// Returns its command name.
+    pub(crate) fn name(&self) -> Result<String> {
+        self.stat().map(|stat| stat.comm)
+    }
+
     fn stat(&self) -> Result<Stat> {
         Stat::parse(&self.read("stat")?)
             .ok_or_else(|| Error::format(self.path("stat"), "unexpected format"))

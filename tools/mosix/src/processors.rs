@@ -23,13 +23,15 @@ pub fn local() -> u32 {
 
 impl System {
     /// Returns the number of processors on the other nodes to which the balancer can send the
-    /// caller's children. That number is 0 if openMosix is absent or off.
+    /// caller's children. That number is 0 if openMosix is absent or off, or if the caller's job has
+    /// reserved a node.
     pub fn remote_processors(&self) -> Result<u32> {
         if self.require_openmosix().is_err() {
             return Ok(0);
         }
         let Some(me) = self.me()? else { return Ok(0) };
-        if self.keeps_processes_at_home()? {
+        let (_, reserved_node) = self.own_job().read()?;
+        if reserved_node.is_some() || self.keeps_processes_at_home()? {
             return Ok(0);
         }
         let mask = self.own_mask()?;

@@ -40,6 +40,9 @@ pub struct Account {
     /// The kernel's word for what keeps the guest from using the name cache.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cache_off: Option<String>,
+    /// The memory in bytes of a process that is away and does not fit at home.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub too_large_for_home: Option<u64>,
     /// The last decisions, newest first.
     pub decided: Vec<Decision>,
 }
@@ -90,6 +93,7 @@ impl Account {
                 "calls_forwarded" => account.calls_forwarded = value.parse().ok(),
                 "calls_overhead_us" => account.calls_overhead_us = value.parse().ok(),
                 "cache_off" => account.cache_off = Some(value.to_string()),
+                "too_large_for_home" => account.too_large_for_home = value.parse().ok(),
                 "decided" => account.decided.extend(Decision::parse(value)),
                 _ => {}
             }
@@ -139,6 +143,8 @@ pub fn meaning(word: &str) -> Option<&'static str> {
         "later" => "other processes migrate first",
         "balance" => "the target node has a lower cost",
         "memory" => "the node ran low on memory",
+        "oom" => "the node was about to run out of memory",
+        "reserved" => "the job has reserved this node",
         "limit" => "a load limit was exceeded",
         "expel" => "guests were expelled",
         "bring" => "processes were brought home",
@@ -170,7 +176,7 @@ pub fn cache_obstacle(word: &str) -> &str {
 
 /// Whether a kernel's word for a reason says that a process may not move by itself.
 pub fn forbids(word: &str) -> bool {
-    matches!(word, "locked" | "ordered" | "stay" | "off" | "privileged" | "bound")
+    matches!(word, "locked" | "ordered" | "stay" | "off" | "privileged" | "bound" | "reserved")
 }
 
 impl Process<'_> {

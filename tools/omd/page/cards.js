@@ -79,6 +79,7 @@ export const labelChip = (chip, process) => {
 const restraint = ({ stay, lock, why }) => {
   if (stay) return `Cannot migrate: ${stay}`;
   if (lock) return "Locked to this node";
+  if (why === "reserved") return "Its job has reserved this node";
   return why === "ordered" ? "Placed by hand; the balancer leaves it here" : "";
 };
 

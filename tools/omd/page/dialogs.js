@@ -4,7 +4,17 @@
 import { activityItems, nodeLabel } from "./activity.js";
 import { perform } from "./api.js";
 import { renderCharts } from "./charts.js";
-import { button, byId, capitalize, clock, cpuTime, decimal, element, plural } from "./dom.js";
+import {
+  button,
+  byId,
+  bytes,
+  capitalize,
+  clock,
+  cpuTime,
+  decimal,
+  element,
+  plural,
+} from "./dom.js";
 import {
   act,
   control,
@@ -104,6 +114,9 @@ const explain = async (process, table, decisions) => {
   /** @type {(word: string) => string} */
   const meaning = (word) => capitalize(meanings[word] ?? word ?? "unknown");
   table.append(...facts([["Placement", meaning(why.why)]]));
+  if (why.too_large_for_home) {
+    table.append(...facts([["Too large for home", bytes(why.too_large_for_home)]]));
+  }
   const items = (/** @type {Decision[]} */ (why.decided ?? [])).map((it) =>
     element(
       "li",

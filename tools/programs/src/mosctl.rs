@@ -18,7 +18,7 @@ use crate::cli::{Program, node, nodes, seconds};
 use crate::complete;
 use crate::migrate::Migrate;
 use crate::mps::Mps;
-use crate::output::Format;
+use crate::output::{Format, say};
 
 mod ask;
 pub mod explain;
@@ -79,8 +79,12 @@ enum Word {
     /// List the guests (processes of other nodes) running on this node
     Guests(Format),
     /// Refuse new guests (block), migrate all guests away, and wait for completion
+    ///
+    /// A guest that fits on no other node keeps running here, and is named on standard error.
     Expel(Waiting),
     /// Keep local processes at home (lstay), recall them all, and wait for completion
+    ///
+    /// A process whose memory does not fit at home stays away, and is named on standard error.
     Bring(Waiting),
 
     /// Show the number and address of a node
@@ -281,6 +285,13 @@ enum Whose {
     Guests,
 }
 
+impl Waiting {
+    /// Runs `expel` or `bring`, and names the processes that fit nowhere else.
+    fn leave(self, system: &System, leave: Leave) -> Result<()> {
+        system.leave(leave, self.timeout, |process| say("mosctl", process))
+    }
+}
+
 impl Program for Mosctl {
     const LISTED: &'static [&'static str] =
         &["status", "nodes", "ps", "why", "move", "set", "apply", "guests", "expel", "bring"];
@@ -329,8 +340,8 @@ impl Program for Mosctl {
                 let policy = (!words.is_empty()).then(|| words.join(" "));
                 steer::get_or_set(system, "export", policy)
             }
-            Word::Expel(Waiting { timeout }) => system.leave(Leave::Expel, timeout),
-            Word::Bring(Waiting { timeout }) => system.leave(Leave::Bring, timeout),
+            Word::Expel(waiting) => waiting.leave(system, Leave::Expel),
+            Word::Bring(waiting) => waiting.leave(system, Leave::Bring),
             Word::Settings { id, format } => steer::settings(system, id, &format),
             Word::Setspeed { speed } => steer::set(system, "speed", &speed),
             Word::Getyard => steer::yard(system),

@@ -6,8 +6,10 @@
 //! Only with `-A` does it remain, as the supervisor of a second instance that does the above.
 
 mod io_uring;
+mod reserve;
 mod supervise;
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, IsTerminal};
 use std::os::unix::process::CommandExt;
@@ -19,6 +21,7 @@ use clap_complete::ArgValueCandidates;
 use mosix::nodes::Nodes;
 use mosix::own::{Decay, Holds};
 use mosix::process::Mask;
+use mosix::resources::Candidates;
 use mosix::{Error, Place, Result, System};
 
 use crate::cli::{Program, nodes, place};
@@ -26,6 +29,7 @@ use crate::complete;
 use crate::output::say;
 use crate::random;
 use crate::wide;
+use reserve::Reservation;
 use supervise::Checkpoints;
 
 /// Other names of the program, and the options that they stand for.
@@ -61,6 +65,8 @@ const WITH_VALUE: &[&str] = &[
     "-C",
     "--file",
     "--lost",
+    "--cpus",
+    "--mem",
 ];
 
 /// Run a program on a given node or with a given migration policy
@@ -74,6 +80,13 @@ const WITH_VALUE: &[&str] = &[
 /// program; --nodes, --except, --wide, --no-io-uring and -A unlock it; a decay option alone leaves
 /// the lock unchanged; and with none of these options the program is locked. When mosrun locks a
 /// program without -L and standard error is a terminal, it prints a note.
+///
+/// With --cpus or --mem, mosrun reserves processors and memory on the node with the most idle
+/// processors that has room, which can be the home node, and the whole job runs there. If all nodes
+/// that are large enough are full, mosrun says so and waits; if there is none, it fails. -ID,
+/// --node, --pick, -h and a node mask restrict the choice. The program is locked only with -L.
+/// Inside a job that has a reservation, mosrun never waits: if no node has room, the program shares
+/// that reservation, or mosrun fails if it is too small.
 ///
 /// With -A, mosrun saves the job before its first instruction and then periodically. When a node
 /// that runs a part of the job is lost, mosrun ends the rest and restarts the job from the last
@@ -89,7 +102,8 @@ const WITH_VALUE: &[&str] = &[
     disable_help_flag = true,
     override_usage = "\
     mosrun [-{h|ID|jLIST} [-F]] [-{l|L|k}] [-{c|i|n|s|f|-t SECONDS -d RATE} [-{e|E}] [-{r|R}]]
-           [-A MINUTES [-C FILE]] [--wide] [--no-io-uring] [-z] [--] CMD [ARG]...",
+           [--cpus N] [--mem SIZE] [-A MINUTES [-C FILE]] [--wide] [--no-io-uring] [-z]
+           [--] CMD [ARG]...",
     group = ArgGroup::new("where"),
     group = ArgGroup::new("lock-or-not"),
     group = ArgGroup::new("how"),
@@ -133,12 +147,16 @@ pub struct Mosrun {
     #[arg(long, value_name = "LIST", value_parser = nodes, group = "mask")]
     except: Option<Nodes>,
 
+    #[command(flatten)]
+    reservation: Reservation,
+
     /// Make nproc, Python, make, ninja and cargo size their jobs for the cluster
     ///
     /// Sets OPENMOSIX_NPROC, PYTHON_CPU_COUNT, CARGO_BUILD_JOBS, CMAKE_BUILD_PARALLEL_LEVEL and -j
-    /// in MAKEFLAGS to the result of "openmosix nproc", and puts wrappers for nproc and ninja first
-    /// in PATH. Variables that are already set and explicit -j options take precedence.
-    /// OMP_NUM_THREADS and the CPU affinity do not change.
+    /// in MAKEFLAGS to the result of "openmosix nproc", or to N with --cpus. Puts wrappers for nproc
+    /// and ninja first in PATH, and a sitecustomize module for joblib first in PYTHONPATH. Variables
+    /// that are already set and explicit -j options take precedence. OMP_NUM_THREADS and the CPU
+    /// affinity do not change.
     #[arg(long)]
     wide: bool,
 
@@ -266,9 +284,12 @@ impl Program for Mosrun {
         if let Some(name) = self.zero.then(|| words.next()).flatten() {
             command.arg0(name);
         }
+        if let Some(cpus) = self.reservation.cpus {
+            wide::replace_inherited_count(&mut command, cpus);
+        }
         if self.wide {
-            // The count depends on the node mask, which `tell` has just set.
-            wide::configure(&mut command, system);
+            // The count depends on the node mask and the reservation, which `tell` has just set.
+            wide::configure(&mut command, system, self.reservation.cpus);
         }
         if self.no_io_uring {
             io_uring::disable()
@@ -291,11 +312,12 @@ impl Program for Mosrun {
 }
 
 impl Mosrun {
-    /// Whether other nodes are named.
+    /// Whether the options need a cluster.
     fn wants_nodes(&self) -> bool {
         self.node.is_some_and(|node| node != Place::Home)
             || self.pick.is_some()
             || self.mask().is_some()
+            || self.reservation.is_wanted()
     }
 
     /// Tell the kernel what holds for the program, and last where it starts.
@@ -307,7 +329,12 @@ impl Mosrun {
         if let Some(mask) = self.mask() {
             system.mask_myself(&mask)?;
         }
-        let target = self.target(system)?;
+        let target = if self.reservation.is_wanted() {
+            self.reservation.make(system, &self.candidates(system)?)?;
+            None
+        } else {
+            self.target(system)?
+        };
         if let Some(locked) = self.locked() {
             system.lock_myself(locked)?;
             // Not for -L, which asks for it, nor for scripts, whose output stays as it was.
@@ -317,6 +344,19 @@ impl Mosrun {
             }
         }
         target.map_or(Ok(()), |target| system.go_with_exec(target))
+    }
+
+    /// Returns the nodes that a reservation may use. As for `migrate`, a node that is named
+    /// overrides the mask.
+    fn candidates(&self, system: &System) -> Result<Candidates> {
+        let me = system.me()?.ok_or(Error::Off)?;
+        let only = |id| Candidates::Named(BTreeSet::from([id]).into());
+        Ok(match (&self.pick, self.home.then_some(Place::Home).or(self.node)) {
+            (Some(nodes), _) => Candidates::Named(nodes.clone()),
+            (None, Some(Place::Home)) => only(me),
+            (None, Some(Place::Node(id))) => only(id),
+            (None, None) => Candidates::Allowed(system.own_mask()?),
+        })
     }
 
     fn mask(&self) -> Option<Mask> {
@@ -333,6 +373,8 @@ impl Mosrun {
             (true, ..) => Some(false),
             (_, true, _) => Some(true),
             (.., true) => None,
+            // The reservation keeps the job on its node.
+            _ if self.reservation.is_wanted() => Some(false),
             _ if placed => Some(true),
             _ if self.wide || self.no_io_uring => Some(false),
             _ if self.mask().is_some() || self.checkpoints.are_wanted() => Some(false),

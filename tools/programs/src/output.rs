@@ -11,6 +11,8 @@ use mosix::{Error, Result};
 use ratatui::crossterm::terminal;
 use serde::Serialize;
 
+pub use mosix::size::format as bytes;
+
 /// Say what is wrong with the cluster key, if anything.
 pub fn judge(program: &str, key: &Key) {
     if let Some(weakness) = key.weakness() {
@@ -267,24 +269,6 @@ fn amount(text: &str) -> Option<String> {
 /// What is known, or a dash.
 pub fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or("-".to_string(), |value| value.to_string())
-}
-
-/// Bytes in the unit that fits.
-pub fn bytes(count: u64) -> String {
-    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    if count < 1024 {
-        return format!("{count} B");
-    }
-    let mut value = count as f64;
-    let mut unit = "B";
-    for next in UNITS {
-        if value < 1023.95 {
-            break;
-        }
-        value /= 1024.0;
-        unit = next;
-    }
-    format!("{value:.1} {unit}")
 }
 
 /// Microseconds in the unit that fits.

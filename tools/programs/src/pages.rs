@@ -22,6 +22,29 @@ const LEVEL: Entry = ("/etc/default/grub.d/openmosix-cpu.cfg", "processor level 
 const MAP: Entry = ("/etc/openmosix.map", "node numbers and addresses");
 const NODES: Entry = ("/proc/hpc/nodes", "state of each known node");
 
+const MOSRUN: Page = Page {
+    examples: &[
+        ("mosrun -l CMD", "let CMD migrate automatically, even if the shell is locked"),
+        ("mosrun -3 CMD", "run CMD on node 3 and lock it there"),
+        ("mosrun -l -3 CMD", "start CMD on node 3 and allow further migration"),
+        ("mosrun -j1,3-5 CMD", "run CMD on a random listed node and lock it there"),
+        ("mosrun --nodes 1,3-5 CMD", "balance CMD only among these nodes and home"),
+        ("mosrun --cpus 8 CMD", "run CMD on a node that has 8 processors for it"),
+        ("mosrun --mem 20G CMD", "run CMD on a node that has 20 GiB of memory for it"),
+        ("mosrun --wide make", "run one job per usable processor of the cluster"),
+        ("mosrun -L CMD", "lock CMD to the node on which it starts"),
+        ("mosrun -A 10 CMD", "save CMD every 10 minutes; restart it if a node is lost"),
+    ],
+    files: &[
+        ("/proc/self/goto", "node on which the next program starts"),
+        ("/proc/self/lock", "lock against automatic migration"),
+        ("/proc/self/resources", "processors and memory of the job, and its node"),
+        ("/proc/hpc/decay", "decay policy of the calling process"),
+        ("/usr/lib/openmosix/wide", "wrappers for nproc and ninja, and a module for Python"),
+    ],
+    see_also: &["migrate(1)", "mosctl(1)", "mosrestore(1)", "openmosix(8)"],
+};
+
 /// The page of a program; an empty one if nothing is to be added.
 pub fn of(program: &str) -> Page {
     match program {
@@ -59,25 +82,7 @@ pub fn of(program: &str) -> Page {
             files: &[("FILE.log", "reasons why saves to the checkpoint FILE have failed")],
             see_also: &["mosrestore(1)", "migrate(1)"],
         },
-        "mosrun" => Page {
-            examples: &[
-                ("mosrun -l CMD", "let CMD migrate automatically, even if the shell is locked"),
-                ("mosrun -3 CMD", "run CMD on node 3 and lock it there"),
-                ("mosrun -l -3 CMD", "start CMD on node 3 and allow further migration"),
-                ("mosrun -j1,3-5 CMD", "run CMD on a random listed node and lock it there"),
-                ("mosrun --nodes 1,3-5 CMD", "balance CMD only among these nodes and home"),
-                ("mosrun --wide make", "run one job per usable processor of the cluster"),
-                ("mosrun -L CMD", "lock CMD to the node on which it starts"),
-                ("mosrun -A 10 CMD", "save CMD every 10 minutes; restart it if a node is lost"),
-            ],
-            files: &[
-                ("/proc/self/goto", "node on which the next program starts"),
-                ("/proc/self/lock", "lock against automatic migration"),
-                ("/proc/hpc/decay", "decay policy of the calling process"),
-                ("/usr/lib/openmosix/wide", "wrappers for nproc and ninja"),
-            ],
-            see_also: &["migrate(1)", "mosctl(1)", "mosrestore(1)", "openmosix(8)"],
-        },
+        "mosrun" => MOSRUN,
         "mosctl" => Page {
             examples: &[
                 ("mosctl nodes", "list the nodes and their load"),

@@ -10,7 +10,7 @@ use std::{fs, mem, thread};
 
 use clap::{ArgGroup, Parser, ValueEnum};
 use mosix::key::Key;
-use mosix::leave::Left;
+use mosix::leave::{Left, Report};
 use mosix::map::Map;
 use mosix::resolver::Lookups;
 use mosix::table::{self, Table};
@@ -124,10 +124,10 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(120);
 
 /// Migrates the processes that switching off would kill.
 fn drain(system: &System) -> Result<()> {
-    let report = |left| {
-        if left != Left::default() {
-            say("setpe", format_args!("waiting, because {left}"));
-        }
+    let report = |report| match report {
+        Report::Remaining(left) if left == Left::default() => {}
+        Report::Remaining(left) => say("setpe", format_args!("waiting, because {left}")),
+        Report::Stranded(process) => say("setpe", process),
     };
     match system.drain(Some(DRAIN_LIMIT), || false, report) {
         Err(Error::Left(_)) => Err(Error::Left(format!(

@@ -2,8 +2,9 @@
 //! `mosrun --wide`: the environment that sizes a job for the cluster.
 //!
 //! Tools that read a job count from the environment get a variable. `nproc` and `ninja` get a
-//! [`wrapper`] in `PATH`. `OMP_NUM_THREADS` and the affinity mask stay unchanged, because all
-//! threads of a process run on one node.
+//! [`wrapper`] in `PATH`, and Python gets `tools/wide/sitecustomize.py` in `PYTHONPATH`.
+//! `OMP_NUM_THREADS` and the affinity mask stay unchanged, because all threads of a process run on
+//! one node.
 
 use std::env;
 use std::ffi::OsString;
@@ -28,19 +29,25 @@ const COUNT: &str = "OPENMOSIX_NPROC";
 /// `NAME/NAME` below it, so that `PATH` can list only the wrappers of installed programs.
 const WRAPPERS: &str = "lib/openmosix/wide";
 
-/// Sets the environment of `command` so that its process tree sizes itself for the cluster.
-pub fn configure(command: &mut Command, system: &System) {
+/// The variables that get the count as their whole value. The last is set only with `MAKEFLAGS`.
+const VARIABLES: [&str; 3] = ["PYTHON_CPU_COUNT", "CARGO_BUILD_JOBS", "CMAKE_BUILD_PARALLEL_LEVEL"];
+
+/// Sets the environment of `command` so that its process tree sizes itself for the cluster, or for
+/// the processors that it has `reserved`.
+pub fn configure(command: &mut Command, system: &System, reserved: Option<u32>) {
     // Keep the count of an outer `mosrun --wide`, which the other variables already hold.
-    let count = inherited_count().unwrap_or_else(|| Nproc::count(system, "mosrun").cpus);
+    let count = reserved.or_else(inherited_count);
+    let count = count.unwrap_or_else(|| Nproc::count(system, "mosrun").cpus);
     command.env(COUNT, count.to_string());
 
-    let mut variables = vec!["PYTHON_CPU_COUNT", "CARGO_BUILD_JOBS"];
+    let [python, cargo, cmake] = VARIABLES;
+    let mut variables = vec![python, cargo];
     let flags = |name| env::var_os(name).unwrap_or_default();
     let (make, gnu_make) = (flags("MAKEFLAGS"), flags("GNUMAKEFLAGS"));
     if !makeflags::sets_jobs(make.as_bytes()) && !makeflags::sets_jobs(gnu_make.as_bytes()) {
         command.env("MAKEFLAGS", OsString::from_vec(makeflags::with_jobs(make.as_bytes(), count)));
         // CMake passes this value on make's command line, where it would override the user's flags.
-        variables.push("CMAKE_BUILD_PARALLEL_LEVEL");
+        variables.push(cmake);
     }
     for name in variables.into_iter().filter(|name| env::var_os(name).is_none()) {
         command.env(name, count.to_string());
@@ -50,6 +57,45 @@ pub fn configure(command: &mut Command, system: &System) {
         Ok(path) => _ = command.env("PATH", path),
         Err(error) => say("mosrun", format_args!("{error}; nproc and ninja count only this node")),
     }
+    match python_path() {
+        Ok(path) => _ = command.env("PYTHONPATH", path),
+        Err(error) => say("mosrun", format_args!("{error}; joblib counts only this node")),
+    }
+}
+
+/// Replaces the count of an outer `mosrun --wide` with the `cpus` that a job has reserved. A
+/// variable with another value is the user's, and stays.
+pub fn replace_inherited_count(command: &mut Command, cpus: u32) {
+    let Some(outer) = inherited_count() else { return };
+    for name in VARIABLES.into_iter().chain([COUNT]) {
+        if env::var(name).is_ok_and(|value| value.parse() == Ok(outer)) {
+            command.env(name, cpus.to_string());
+        }
+    }
+    if env::var("MAKEFLAGS").is_ok_and(|flags| flags == format!("-j{outer}")) {
+        command.env("MAKEFLAGS", format!("-j{cpus}"));
+    }
+}
+
+/// Returns the installation prefix of this program.
+fn prefix() -> Result<PathBuf, String> {
+    let mosrun = env::current_exe().map_err(|error| format!("cannot locate mosrun: {error}"))?;
+    Ok(mosrun.ancestors().nth(2).unwrap_or(Path::new("/")).into())
+}
+
+/// Returns `PYTHONPATH` with this installation's `sitecustomize` first, and without that of others.
+fn python_path() -> Result<OsString, String> {
+    let directory = prefix()?.join(WRAPPERS).join("python");
+    let module = directory.join("sitecustomize.py");
+    if !module.is_file() {
+        return Err(format!("{} is not installed", module.display()));
+    }
+    // An empty entry would add the working directory.
+    let inherited = env::var_os("PYTHONPATH").filter(|path| !path.is_empty());
+    let others = inherited.iter().flat_map(env::split_paths);
+    let others = others.filter(|entry| !is_wrapper_directory(entry, "python"));
+    env::join_paths([directory].into_iter().chain(others))
+        .map_err(|error| format!("{}: {error}", module.display()))
 }
 
 /// Returns the processor count in the environment, if it is valid.
@@ -59,9 +105,7 @@ fn inherited_count() -> Option<u32> {
 
 /// Returns `PATH` with this installation's wrappers first, and without any other wrappers.
 fn path_with_wrappers() -> Result<OsString, String> {
-    let mosrun = env::current_exe().map_err(|error| format!("cannot locate mosrun: {error}"))?;
-    let prefix = mosrun.ancestors().nth(2).unwrap_or(Path::new("/"));
-    let mut path = search_path();
+    let (prefix, mut path) = (prefix()?, search_path());
     for name in ["ninja", "nproc"] {
         path.retain(|directory| !is_wrapper_directory(directory, name));
         if find_program(&path, name).is_some() {

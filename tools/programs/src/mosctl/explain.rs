@@ -100,6 +100,13 @@ impl Why {
             if let Some(calls) = calls(account) {
                 let _ = writeln!(text, "system calls as a guest: {calls}");
             }
+            if let Some(size) = account.too_large_for_home.map(bytes) {
+                let _ = writeln!(
+                    text,
+                    "the process cannot return home: its {size} of memory do not fit there\n  \
+                     bring and drain leave it where it is until the home node has room"
+                );
+            }
             if let Some(word) = &account.cache_off {
                 let _ =
                     writeln!(text, "the name cache is off: {} ({word})", why::cache_obstacle(word));

@@ -17,6 +17,7 @@ mod nproc;
 mod omdiscd;
 mod omsim;
 mod openmosix;
+mod resources;
 mod setpe;
 mod showmap;
 mod terminal;

@@ -10,6 +10,7 @@ use crate::nproc::{cluster, local};
 
 const NPROC: &str = "usr/lib/openmosix/wide/nproc/nproc";
 const NINJA: &str = "usr/lib/openmosix/wide/ninja/ninja";
+const SITECUSTOMIZE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../wide/sitecustomize.py");
 
 /// A fake node on which mosrun and its wrappers are installed.
 struct Node(Tree);
@@ -32,6 +33,7 @@ impl Node {
             (env!("CARGO_BIN_EXE_mosrun"), "bin/mosrun"),
             (env!("CARGO_BIN_EXE_wide-nproc"), "lib/openmosix/wide/nproc/nproc"),
             (env!("CARGO_BIN_EXE_wide-ninja"), "lib/openmosix/wide/ninja/ninja"),
+            (SITECUSTOMIZE, "lib/openmosix/wide/python/sitecustomize.py"),
         ] {
             // Write in a child: a descriptor that another test's fork inherits causes ETXTBSY.
             self.0.run("install", &["-D", built, &self.path(&format!("{prefix}/{file}"))]).data();
@@ -94,6 +96,7 @@ fn sets_exactly_the_documented_variables() {
         format!("MAKEFLAGS=-j{n}"),
         format!("OPENMOSIX_NPROC={n}"),
         format!("PATH={}", path.join(":")),
+        format!("PYTHONPATH={}", node.path("usr/lib/openmosix/wide/python")),
         format!("PYTHON_CPU_COUNT={n}"),
     ];
     assert_eq!(added, expected);
@@ -263,7 +266,8 @@ fn python_uses_the_count_and_keeps_its_affinity() {
     {
         return;
     }
-    let script = "import os; print(os.cpu_count(), len(os.sched_getaffinity(0)))";
+    // The posix module shows the kernel's mask, as OpenMP sees it.
+    let script = "import os, posix; print(os.cpu_count(), len(posix.sched_getaffinity(0)))";
     let counts = node.out(&format!("mosrun --wide python3 -c '{script}'"));
     assert_eq!(counts, format!("{} {}", wide(), local()));
 }
@@ -281,4 +285,46 @@ fn cargo_uses_the_count() {
     args.extend(["--target-dir", &target]);
     let ended = node.0.run("env", &args);
     assert!(ended.err.contains(&format!("jobs=Ok(\"{}\")", wide())), "{}", ended.err);
+}
+
+#[test]
+fn python_counts_the_cluster_as_joblib_does() {
+    let (node, n) = (Node::new(), wide());
+    if !node.has("python3") {
+        return;
+    }
+    let python = |prefix: &str, code: &str| {
+        node.out(&format!("{prefix} mosrun --wide python3 -c 'import os, pickle, sys; {code}'"))
+    };
+    let counts = "print(os.cpu_count(), len(os.sched_getaffinity(0)))";
+    // The tests themselves may run with a restricted mask.
+    if python("", "print(os.sysconf(\"SC_NPROCESSORS_ONLN\"))") == local().to_string() {
+        assert_eq!(python("", counts), format!("{n} {n}"));
+        assert_eq!(python("PYTHON_CPU_COUNT=999", counts), "999 999");
+    }
+    let bind = "os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])";
+    if local() > 1 {
+        assert_eq!(python("", &format!("{bind}; {counts}")), format!("{n} 1"));
+    }
+    python("", "pickle.loads(pickle.dumps([os.cpu_count, os.sched_getaffinity]))");
+
+    node.0.write("site/sitecustomize.py", "owner = 'user'\n");
+    let hidden = "print(sys.modules[\"sitecustomize\"].owner, os.cpu_count())";
+    assert_eq!(python("PYTHONPATH=site mosrun --wide", hidden), format!("user {n}"));
+    let path = node.out("PYTHONPATH= mosrun --wide mosrun --wide sh -c 'echo $PYTHONPATH'");
+    assert_eq!(path, node.path("usr/lib/openmosix/wide/python"));
+}
+
+#[test]
+fn a_reservation_replaces_the_count() {
+    let node = Node::new();
+    let show = |command: &str| {
+        node.0.write("proc/self/resources", "0 0 0\n");
+        let values = "$OPENMOSIX_NPROC $PYTHON_CPU_COUNT $CARGO_BUILD_JOBS $MAKEFLAGS";
+        node.out(&format!("{command} sh -c 'echo {values}'"))
+    };
+    assert_eq!(show("mosrun --cpus 3"), "");
+    assert_eq!(show("mosrun --wide --cpus 3"), "3 3 3 -j3");
+    assert_eq!(show("CARGO_BUILD_JOBS=2 mosrun --wide mosrun --cpus 3"), "3 3 2 -j3");
+    assert_eq!(show("mosrun --wide --mem 1G"), format!("{0} {0} {0} -j{0}", local()));
 }
