@@ -27,6 +27,7 @@ pub mod pages;
 pub mod progress;
 pub mod random;
 pub mod screen;
+mod selftest;
 pub mod setpe;
 pub mod showmap;
 pub mod web;

@@ -16,6 +16,7 @@ use crate::cli::{Program, seconds};
 use crate::level::LevelOptions;
 use crate::nproc::Nproc;
 use crate::output::{Format, Json, Table, print, say};
+use crate::selftest::SelftestOptions;
 use crate::{maintain, random, web};
 
 /// Create, join, inspect and leave a cluster, or drain a node
@@ -93,6 +94,16 @@ enum Word {
     /// parameter that turns them off to this node's GRUB configuration. Prints which nodes must run
     /// the command too and reboot, and which features they lose.
     Level(LevelOptions),
+    /// Test migration to other nodes, and print the results for a bug report
+    ///
+    /// Migrates a short probe to each node and back. The probe checks its thread-local storage,
+    /// clocks and memory. The report also shows the versions, each node's processor, the round trip
+    /// of a forwarded system call and the link rate. It contains host names, but no addresses or
+    /// keys. Any user can run the test.
+    ///
+    /// A node that is down or refuses the probe is listed with the reason and the remedy. The exit
+    /// status is 0 only if at least one node was tested and no check failed.
+    Selftest(SelftestOptions),
     /// Migrate all guests away and recall local processes; the node stays drained until resume
     Drain {
         /// Stop waiting after SECONDS, as Ctrl-C does; draining continues
@@ -133,6 +144,7 @@ impl Program for Openmosix {
                 show(&format, "nproc", &nproc, || format!("{}\n", nproc.cpus))
             }
             Word::Level(options) => options.run(system),
+            Word::Selftest(options) => options.run(system),
             Word::Drain { timeout, format } => drain(system, timeout, &format),
             Word::Resume => system.resume(),
             Word::Maintain => maintain::run(system),

@@ -18,6 +18,7 @@ mod omdiscd;
 mod omsim;
 mod openmosix;
 mod resources;
+mod selftest;
 mod setpe;
 mod showmap;
 mod terminal;
