@@ -26,6 +26,8 @@ mod namespaces;
 mod objects;
 mod obstacle;
 mod opens;
+mod pages;
+mod placement;
 mod plan;
 mod preparation;
 mod process;
@@ -45,6 +47,7 @@ use crate::error::Result;
 pub(crate) use guard::{guarded_places, is_guard};
 pub(crate) use namespaces::probe as probe_namespaces;
 pub use obstacle::{Obstacle, Override};
+pub(crate) use placement::check_size;
 pub(crate) use plan::obstacles_at_save;
 pub use preparation::Restart;
 

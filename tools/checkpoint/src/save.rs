@@ -231,6 +231,7 @@ fn attempt(
     manifest.validate()?;
     let has_sandbox = record.check(&manifest, request, &owner)?;
     let outputs = copy(&mut attempt, &mut manifest, files, &mut writer)?;
+    check_size(&mut attempt, &manifest)?;
     let (file, bytes) = writer.usage();
     let usage = DiskUsage { bytes, inodes: 0 };
     let has_room = usage.fits_in(file);
@@ -278,6 +279,22 @@ fn attempt(
         has_sandbox,
         needs_root: false,
     })
+}
+
+/// Warns if a restart would lack memory in this cluster, and keeps such a job from being ended.
+/// Processes that share pages on another node each need their own after a restart.
+fn check_size(attempt: &mut Attempt<'_>, manifest: &Manifest) -> Result<()> {
+    match crate::restart::check_size(manifest) {
+        Err(error) if attempt.request.afterwards == Afterwards::Exit => {
+            refuse!("the job could not be restarted: {error}; {KEEPS_JOB}")
+        }
+        // The text has no sizes, so that `mosrun -A` prints it once.
+        Err(_) => attempt.observer.note(
+            "the nodes that are up lack the memory for a restart; mosrestore -I shows the sizes",
+        ),
+        Ok(()) => {}
+    }
+    Ok(())
 }
 
 /// Fails if the job has continued, as it does while this process is stopped.

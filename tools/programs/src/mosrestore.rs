@@ -32,6 +32,10 @@ const OVERRIDES: &str = "Overrides (each obstacle that one overrides is printed)
 /// would remove the work of another program. The standard streams of mosrestore replace a terminal,
 /// and pipes to programs outside the job.
 ///
+/// The job gets the processors and the memory back that it had reserved with mosrun. A process that
+/// does not fit into this node's memory is loaded on another node. If no node has room now,
+/// mosrestore says so and waits; if none is large enough, the restart is refused.
+///
 /// For a checkpoint on NFS or a similar file system, large copies go to /var/tmp. The environment
 /// variable OPENMOSIX_KEEP_DIR names another directory for all copies.
 ///

@@ -27,6 +27,12 @@ impl Identity {
 }
 
 impl Process {
+    /// Returns the approximate bytes of its private memory, including the inherited pages.
+    pub(crate) fn private_size(&self) -> u64 {
+        let ranges = self.inherited.iter().flat_map(|it| &it.ranges);
+        ranges.map(|[start, end]| end - start).fold(self.memory.length, u64::saturating_add)
+    }
+
     /// Returns the mapping that contains `addr`.
     pub(crate) fn mapping_at(&self, addr: u64) -> Option<&Mapping> {
         let index = self.mappings.partition_point(|mapping| mapping.end <= addr);
@@ -49,6 +55,15 @@ impl Process {
 }
 
 impl Manifest {
+    /// Returns the process from which `heir` inherits pages, and their ranges.
+    pub(crate) fn source_of<'a>(
+        &'a self,
+        heir: &'a Process,
+    ) -> Option<(&'a Process, &'a [[u64; 2]])> {
+        let Inheritance { source, ranges } = heir.inherited.as_ref()?;
+        Some((self.processes.iter().find(|it| it.identity.id == *source)?, ranges))
+    }
+
     /// Fails unless a fork can provide all inherited pages.
     pub(super) fn validate_inheritance(&self) -> Result<()> {
         let mut earlier: HashMap<u32, &Process> = HashMap::new();

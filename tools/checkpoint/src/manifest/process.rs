@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bytes, Content, Inheritance, Name, ThreadSandbox};
+use super::{Bytes, Content, Declaration, Inheritance, Name, ThreadSandbox};
 
 /// The parent of a process.
 #[derive(Serialize, Deserialize, Default, Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +55,9 @@ pub struct Process {
     pub is_stopped: bool,
     /// Where it runs, and where it may run.
     pub placement: Placement,
+    /// The processors and the memory that it sees, if it has declared any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Declaration>,
     /// The working directory.
     pub directory: Name,
     /// The index of the program in the list of files.
@@ -330,10 +333,14 @@ pub struct Thread {
 impl Thread {
     /// The index in `registers` of a system call's result.
     pub(crate) const RAX: usize = 10;
+    /// The index in `registers` of a system call's first argument.
+    pub(crate) const RDI: usize = 14;
     /// The index in `registers` of a system call's number.
     pub(crate) const ORIG_RAX: usize = 15;
     /// The index in `registers` of the instruction pointer.
     pub(crate) const RIP: usize = 16;
+    /// The index in `registers` of the stack pointer.
+    pub(crate) const RSP: usize = 19;
 }
 
 /// The state that `XSAVE` stores, independent of one processor's layout.

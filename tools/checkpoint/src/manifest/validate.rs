@@ -6,6 +6,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use mosix::resources::MAX_CPUS;
+
 use super::{Identity, IpcKind, Manifest, OpenKind, Parent, Process, Role};
 use crate::error::{Error, Result, refuse};
 use pure::wire::checkpoint::{MAX_QUEUED, QUEUED_INFO};
@@ -73,6 +75,7 @@ impl Manifest {
         require(process.threads.iter().any(|it| it.id == process.identity.id), "no main thread")?;
         let files = process.mappings.iter().filter_map(|mapping| mapping.file);
         require(files.chain([process.program]).all(|file| file < self.files.len()), "file index")?;
+        require(process.resources.is_none_or(|it| it.cpus <= MAX_CPUS), "number of processors")?;
         require(process.mappings.iter().all(|it| it.start < it.end), "empty mapping")?;
         require(process.mappings.is_sorted_by(|a, b| a.end <= b.start), "mappings overlap")?;
         let is_anonymous = |[start, end]: &[u64; 2]| {

@@ -15,8 +15,9 @@ use rustix::process::{Signal, WaitOptions};
 use rustix::thread::CapabilitySet;
 
 use super::files::{self, Provided};
+use super::placement::Placement;
 use super::plan::Plan;
-use super::process::Loader;
+use super::process::{Loader, release_placement};
 use super::sandbox::Builders;
 use super::{HELPER, INIT_NAME, PARENT_NAME, Report, namespaces, opens, tree, vdso};
 use crate::error::{Context, Result, refuse};
@@ -136,6 +137,16 @@ fn mount_proc() -> Result<()> {
     Ok(rustix::mount::mount("proc", "/proc", "proc", flags, None)?)
 }
 
+/// Waits until the job fits. The processes that `parent` creates afterwards share its reservation.
+fn place(manifest: &Manifest, plan: &Plan, parent: &Image) -> Result<Placement> {
+    let note = |text| Report::Note(text).send();
+    let (placement, loss) = Placement::find(manifest, parent.pid, plan.is_supervised, note)?;
+    if let Some(cause) = loss {
+        note(format!("the job continues without its reservation: {cause}"));
+    }
+    Ok(placement)
+}
+
 /// Creates the job, and lets it run once `ready` has returned. After a failure its processes die
 /// without having run.
 fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>) -> Result<()> {
@@ -156,6 +167,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
     parent.freeze(|| Ok(())).about("a restart is impossible from this process")?;
     keep_alive.add(&parent);
 
+    let placement = place(manifest, plan, &parent)?;
     let mut builders = Builders::new(manifest, &parent, highest + 1)?;
     let provided = Provided::new(checkpoint, plan)?;
     let descriptions = opens::create(&parent, checkpoint, plan, &provided, &mut builders)?;
@@ -168,6 +180,7 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
         extended_size: super::thread::extended_size(&parent)?,
         vdso: vdso::Replacement::new(checkpoint)?,
         builders,
+        placement,
         spare_id: highest + 1,
         filled: HashSet::new(),
         advance: &mut |bytes| {
@@ -179,10 +192,12 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
         },
     };
     let images = tree::create(&parent, &mut loader)?;
+    loader.placement.exclude(parent.pid)?;
     for (image, process) in images.iter().zip(&manifest.processes) {
         loader.load(image, process).about(process)?;
     }
-    loader.builders.finish()?;
+    let Loader { builders, placement, .. } = loader;
+    builders.finish()?;
     call!(parent, SYS_chdir, Arg::Data(b"/\0"))?;
     tree::scatter_next_id()?;
     files::roll_back(checkpoint, plan)?;
@@ -206,6 +221,6 @@ fn load(checkpoint: &Checkpoint, plan: &Plan, ready: impl FnOnce() -> Result<()>
     Report::Running.send();
     // The parent has continued already if this process was frozen for too long during the rollback.
     let _ = parent.resume();
-    manifest.processes.iter().for_each(super::process::release_placement);
+    manifest.processes.iter().for_each(|it| release_placement(&placement, it));
     Ok(())
 }

@@ -4,27 +4,30 @@
 use crate::PAGE;
 use crate::error::Result;
 use crate::image::{Image, call};
-use crate::manifest::{Manifest, Mapping, Process};
+use crate::manifest::{Mapping, Process};
 
 /// The end of the addresses that a program gets without asking for higher ones.
 const END_OF_MEMORY: u64 = (1 << 47) - PAGE;
 
 /// Returns the parts of `whole` that none of `parts` covers. These ascend, and lie within it.
-fn gaps(whole: [u64; 2], parts: impl Iterator<Item = [u64; 2]>) -> impl Iterator<Item = [u64; 2]> {
+pub(super) fn gaps(
+    whole: [u64; 2],
+    parts: impl Iterator<Item = [u64; 2]>,
+) -> impl Iterator<Item = [u64; 2]> {
     let mut from = whole[0];
     let before = move |[start, end]: [u64; 2]| [std::mem::replace(&mut from, end), start];
     parts.chain([[whole[1]; 2]]).map(before).filter(|[start, end]| start < end)
 }
 
-/// Leaves the process its inherited pages and their mappings. Returns the other mappings.
+/// Leaves the process the `inherited` pages of its source, and their mappings. Returns the other
+/// mappings.
 pub(super) fn clear<'a>(
     image: &Image,
-    manifest: &Manifest,
     process: &'a Process,
+    inherited: Option<(&Process, &[[u64; 2]])>,
 ) -> Result<Vec<&'a Mapping>> {
-    let (source, mut ranges) = process.inherited.as_ref().map_or((None, &[][..]), |it| {
-        (manifest.processes.iter().find(|other| other.identity.id == it.source), &it.ranges[..])
-    });
+    let (source, ranges) = inherited.unzip();
+    let mut ranges = ranges.unwrap_or_default();
     let (mut kept, mut missing) = (Vec::new(), Vec::new());
     for mapping in &process.mappings {
         let inside;

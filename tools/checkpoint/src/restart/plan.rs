@@ -68,6 +68,8 @@ pub(super) struct Plan {
     pub(super) ignores_hangup: bool,
     /// Whether root has lent its capabilities, for lack of a user namespace.
     pub(super) has_lent_capabilities: bool,
+    /// Whether `mosrun -A` restarts the job.
+    pub(super) is_supervised: bool,
 }
 
 /// The result of the comparison.

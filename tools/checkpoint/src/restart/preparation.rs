@@ -14,6 +14,7 @@ use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use super::barriers::Barriers;
 use super::kept::Kept;
 use super::obstacle::{Obstacle, Override};
+use super::placement::{self, Placement};
 use super::plan::{self, Findings, Plan, Step};
 use super::{Options, guard, launch, namespaces};
 use crate::Observer;
@@ -156,6 +157,7 @@ impl Restart {
         let mut findings = plan::make(&self.checkpoint, options, &review, &holders, &kept)?;
         review.unrepeatable.append(&mut findings.unprotected_logs);
         findings.plan.relocations = self.relocations.clone();
+        findings.plan.is_supervised = options.is_supervised;
         Ok((review, findings))
     }
 
@@ -199,7 +201,9 @@ impl Restart {
         self.verify_memory()?;
         self.verify_others()?;
         let mut obstacles = self.examine(&self.options)?.1.obstacles;
-        obstacles.extend(namespaces::probe().err().map(|error| Obstacle::new(error, None)));
+        let checks = [namespaces::probe(), placement::check_size(&self.checkpoint.manifest)];
+        obstacles
+            .extend(checks.into_iter().filter_map(Result::err).map(|it| Obstacle::new(it, None)));
         Ok(obstacles)
     }
 
@@ -209,6 +213,7 @@ impl Restart {
         // The helpers inherit the lock. The job gets its own rules back.
         crate::supervisor::stay_at_home()?;
         self.verify_others()?;
+        self.await_memory(observer)?;
         proc::raise_file_limit();
         let mut notes = Notes { observer, file: None, seen: HashSet::new(), stale_logs: None };
         let (plan, companions) = self.prepare(&mut notes)?;
@@ -217,6 +222,15 @@ impl Restart {
             check_logs(&self.directory, &self.options, &mut notes)?;
         }
         Ok(status)
+    }
+
+    /// Waits until the job fits, before anything is modified. Init repeats the search, so that only
+    /// the job inherits the reservation.
+    fn await_memory(&self, observer: &mut dyn Observer) -> Result<()> {
+        let (manifest, note) = (&self.checkpoint.manifest, |text: String| observer.note(&text));
+        let own = std::process::id();
+        let (placement, _) = Placement::find(manifest, own, self.options.is_supervised, note)?;
+        placement.exclude(own)
     }
 
     fn prepare(&self, notes: &mut Notes<'_>) -> Result<(Plan, Companions)> {

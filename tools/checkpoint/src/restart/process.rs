@@ -9,11 +9,12 @@ use libc::{
 };
 use mosix::{Place, System};
 
+use super::placement::{self, Placement};
 use super::sandbox::Builders;
-use super::{ipc, memory, opens, thread, vdso};
+use super::{ipc, memory, opens, pages, thread, vdso};
 use crate::error::{Context, Error, Result};
 use crate::image::{Arg, Image, c_string, call, setting, words};
-use crate::manifest::{Mapping, Name, Placement, Process, Settings};
+use crate::manifest::{self, Mapping, Name, Process, Settings};
 use crate::proc::{self, Fields};
 use crate::store::Checkpoint;
 use pure::wire::image::{ImageEnd, ImageStart, Mm};
@@ -22,6 +23,8 @@ const MAP_DROPPABLE: i32 = 8;
 const MADV_GUARD_INSTALL: i32 = 102;
 const PR_TIMER_CREATE_RESTORE_IDS: i32 = 77;
 const CAPABILITY_VERSION: u32 = 0x2008_0522;
+/// The size of the parts in which a mapping is created that exceeds the memory of the home node.
+const MAPPING_PART: u64 = 128 << 20;
 
 const PROTECTION: [(&str, i32); 3] = [("rd", PROT_READ), ("wr", PROT_WRITE), ("ex", PROT_EXEC)];
 
@@ -47,6 +50,7 @@ pub(super) struct Loader<'a> {
     pub(super) extended_size: usize,
     pub(super) vdso: vdso::Replacement,
     pub(super) builders: Builders<'a>,
+    pub(super) placement: Placement,
     /// The lowest id from which on the job has none.
     pub(super) spare_id: u32,
     /// The ids of the processes that have their memory.
@@ -58,6 +62,8 @@ pub(super) struct Loader<'a> {
 impl Loader<'_> {
     /// Afterwards the process is frozen again, possibly on another node.
     pub(super) fn load(&mut self, image: &Image, process: &Process) -> Result<()> {
+        self.placement.declare(process).about("declaring its resources")?;
+        let remote = self.placement.admit(process)?;
         self.load_memory(image, process)?;
         protect_memory(image, process)?;
         self.set_bounds(image, process).about("setting its program and arguments")?;
@@ -70,17 +76,57 @@ impl Loader<'_> {
         thread::load_all(image, process, self.extended_size, &mut self.builders)?;
         start_timers(image, process).about("starting its timers")?;
         apply_limits(image, &process.settings).about("setting its resource limits")?;
-        // Home need not have room for the whole job. A process with shared memory waits for the
-        // others that use it, and for the rollback of its files.
-        let is_private = !process.mappings.iter().any(Mapping::may_write_file);
-        if let Some(node) = choose_node(process, self.is_home_short()).filter(|_| is_private) {
+        if let Some(node) = remote {
+            steer(process, "goto", &node.to_string())?;
+        } else if let Some(node) = self.next_node(process) {
             // After a failure the process stays at home.
             let _ = steer(process, "goto", &node.to_string());
         }
         restore_rules(process)?;
         call!(image, SYS_prctl, libc::PR_SET_DUMPABLE, process.settings.is_dumpable)?;
         image.send(&ImageEnd { pages: 0 })?;
-        image.await_frozen(|| Ok(())).map(drop)
+        let frozen = image.await_frozen(|| Ok(()))?;
+        let Some(node) = remote else { return Ok(()) };
+        placement::check_arrival(process, node, frozen.node)?;
+        self.load_deferred(image, process).about(format_args!("on node {node}"))?;
+        self.placement.declare(process).about("ending the reservation for its load")
+    }
+
+    /// Returns the node for which a process leaves once it is loaded at home.
+    fn next_node(&self, process: &Process) -> Option<u16> {
+        // A process with shared memory waits for the others that use it, and for the rollback of
+        // its files. No process takes the memory that is planned for a remote one.
+        let stays =
+            process.mappings.iter().any(Mapping::may_write_file) || self.placement.has_remote();
+        choose_node(&self.placement, process, self.is_home_short()).filter(|_| !stays)
+    }
+
+    /// Sends a remote process the rest of its pages.
+    fn load_deferred(&mut self, image: &Image, process: &Process) -> Result<()> {
+        self.send_pages(image, process, &pages::deferred(process))?;
+        // The reply follows the last pages.
+        call!(image, SYS_clock_gettime, libc::CLOCK_MONOTONIC, Arg::Room(16)).map(drop)
+    }
+
+    /// Sends the pages within `ranges`, except for those that a fork has. Verifies all stored ones.
+    fn send_pages(&mut self, image: &Image, process: &Process, ranges: &[[u64; 2]]) -> Result<()> {
+        let mut send = |addr, data: &[u8]| image.send_pages(addr, data).about("loading its memory");
+        if !self.placement.is_fork(process) {
+            pages::read_inherited(self.checkpoint, process, ranges, &mut send)?;
+        }
+        super::tree::set_next_id(self.spare_id)?;
+        self.checkpoint.extents_ahead(&process.memory, |addr, data| {
+            (self.advance)(data.len());
+            pages::select(ranges, addr, data, &mut send)
+        })
+    }
+
+    /// Sends a remote process the pages that it needs at home.
+    fn send_early_pages(&self, image: &Image, process: &Process) -> Result<()> {
+        let mut send = |addr, data: &[u8]| image.send_pages(addr, data).about("loading its memory");
+        let ranges = pages::early(process);
+        pages::read_inherited(self.checkpoint, process, &ranges, &mut send)?;
+        pages::read_within(self.checkpoint, &process.memory, &ranges, &mut send)
     }
 
     fn is_home_short(&self) -> bool {
@@ -98,7 +144,9 @@ impl Loader<'_> {
             return Ok(());
         }
         image.send(&ImageStart {})?;
-        let missing = memory::clear(image, &self.checkpoint.manifest, process)?;
+        let inherited = self.checkpoint.manifest.source_of(process);
+        let inherited = inherited.filter(|_| self.placement.is_fork(process));
+        let missing = memory::clear(image, process, inherited)?;
         let [_, _, _, _, start_brk, brk, ..] = process.layout.bounds;
         let (vdso, mmap_base) = (self.vdso.address(process)?, process.layout.mmap_base);
         image.send(&Mm { start_brk, brk, vdso, mmap_base, huge: 0, family: [0; 16] })?;
@@ -111,12 +159,10 @@ impl Loader<'_> {
             });
             self.map(image, run).about(format_args!("mapping {name} at {:#x}", run[0].start))?;
         }
-        super::tree::set_next_id(self.spare_id)?;
-        self.checkpoint.extents_ahead(&process.memory, |addr, data| {
-            image.send_pages(addr, data).about("loading its memory")?;
-            (self.advance)(data.len());
-            Ok(())
-        })?;
+        match self.placement.is_remote(process) {
+            true => self.send_early_pages(image, process)?,
+            false => self.send_pages(image, process, &[pages::EVERYTHING])?,
+        }
         // This call also waits for the last pages.
         call!(image, SYS_umask, process.settings.umask).about("loading its memory").map(drop)
     }
@@ -143,12 +189,9 @@ impl Loader<'_> {
                 | MAP_FIXED_NOREPLACE
                 | flag_bits(mapping, &[("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)]);
             let (start, size) = (mapping.start, mapping.end - mapping.start);
-            let (number, offset) = file.map_or((u32::MAX, 0), |number| (number, mapping.offset));
             match mapping.file.and_then(|file| self.checkpoint.manifest.segment_of(file)) {
                 Some(segment) => ipc::attach(image, segment, mapping, protection)?,
-                None => {
-                    drop(call!(image, SYS_mmap, start, size, protection, flags, number, offset)?)
-                }
+                None => create_mapping(image, mapping, protection, flags, file)?,
             }
             for (_, advice) in ADVICE.into_iter().filter(|(code, _)| mapping.has(code)) {
                 call!(image, SYS_madvise, start, size, advice)?;
@@ -176,6 +219,31 @@ impl Loader<'_> {
             0
         )?;
         call!(image, SYS_close, program).map(drop)
+    }
+}
+
+/// Creates a mapping of the descriptor `file`, or an anonymous one.
+///
+/// The process may have mapped more on its node than the overcommit heuristic allows at home. That
+/// heuristic judges each call, and the kernel merges adjacent parts.
+fn create_mapping(
+    image: &Image,
+    &Mapping { start, end, offset, .. }: &Mapping,
+    protection: i32,
+    flags: i32,
+    file: Option<u32>,
+) -> Result<()> {
+    let map = |from: u64, size: u64| {
+        let offset = file.map_or(0, |_| offset.wrapping_add(from - start));
+        let number = file.unwrap_or(u32::MAX);
+        call!(image, SYS_mmap, from, size, protection, flags, number, offset).map(drop)
+    };
+    match map(start, end - start) {
+        Err(error) if error.is(libc::ENOMEM) && end - start > MAPPING_PART => {
+            let mut parts = (start..end).step_by(MAPPING_PART as usize);
+            parts.try_for_each(|from| map(from, MAPPING_PART.min(end - from)))
+        }
+        mapped => mapped,
     }
 }
 
@@ -312,9 +380,9 @@ fn steer(process: &Process, file: &str, text: &str) -> Result<()> {
         .about(path.display())
 }
 
-/// Returns the other node on which the process ran. If that is gone and home is short of memory,
-/// the node with the most free memory takes its place.
-fn choose_node(Process { placement, .. }: &Process, is_home_short: bool) -> Option<u16> {
+/// Returns the other node on which the process ran, or that of its reservation. If that is gone and
+/// home is short of memory, the node with the most free memory takes its place.
+fn choose_node(placement: &Placement, process: &Process, is_home_short: bool) -> Option<u16> {
     let system = System::at("/");
     let is_usable = |id: u16| {
         system.me().is_ok_and(|me| me != Some(id))
@@ -324,21 +392,22 @@ fn choose_node(Process { placement, .. }: &Process, is_home_short: bool) -> Opti
         let nodes = system.nodes().ok()?.into_iter().filter(|node| is_usable(node.id));
         nodes.max_by_key(|node| node.mem).map(|node| node.id).filter(|_| is_home_short)
     };
-    let saved = Some(placement.node).filter(|id| *id != 0)?;
-    Some(saved).filter(|id| is_usable(*id)).or_else(roomiest)
+    let saved = Some(process.placement.node).filter(|id| *id != 0)?;
+    placement.reserved_node(process).or(Some(saved)).filter(|id| is_usable(*id)).or_else(roomiest)
 }
 
 fn restore_rules(process: &Process) -> Result<()> {
-    let mut rules = Placement::RULES.into_iter().zip(&process.placement.rules);
+    let mut rules = manifest::Placement::RULES.into_iter().zip(&process.placement.rules);
     rules.try_for_each(|(file, text)| steer(process, file, text))
 }
 
 /// Sends a running process with shared memory to its node, and leaves a process that no user has
 /// placed to the balancer.
-pub(super) fn release_placement(process: &Process) {
+pub(super) fn release_placement(placement: &Placement, process: &Process) {
     let is_late = process.mappings.iter().any(Mapping::may_write_file);
     let is_free = !process.placement.is_ordered && process.placement.rules[0] == "0";
-    let request = match choose_node(process, false) {
+    let request = match choose_node(placement, process, false) {
+        _ if is_free && placement.is_remote(process) => "balance".into(),
         Some(_) if is_free && !is_late => "balance".into(),
         Some(node) if !is_free && is_late => node.to_string(),
         _ => return,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! Creates the processes of a job, frozen, with their ids, sessions and groups.
 //!
-//! A process that inherits memory is a fork of the one that provides it, which is loaded first.
+//! A process that shares memory with another one at home is a fork of that, which is loaded first.
 
 use std::collections::HashMap;
 
@@ -74,7 +74,8 @@ impl<'b> Tree<'_, 'b> {
 
     fn add(&mut self, process: &'b Process) -> Result<()> {
         let (identity, parent) = (&process.identity, parent_of(&process.identity));
-        let source = process.inherited.as_ref().map(|it| it.source);
+        let is_fork = self.loader.placement.is_fork(process);
+        let source = process.inherited.as_ref().filter(|_| is_fork).map(|it| it.source);
         if let Some((image, source)) = source.map(|id| &self.created[&id]) {
             self.loader.load_memory(image, source).about(source)?;
         }

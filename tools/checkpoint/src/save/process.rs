@@ -8,7 +8,7 @@ use super::thread;
 use super::tree::{Job, Member};
 use crate::error::{Result, refuse};
 use crate::image::{Arg, Image, call, countdown, unexpected, word_at};
-use crate::manifest::{Action, Bytes, Layout, Placement, Process, Settings, Timer};
+use crate::manifest::{Action, Bytes, Declaration, Layout, Placement, Process, Settings, Timer};
 use crate::proc::{self, Fields, Stat};
 use pure::wire::Kind;
 use pure::wire::checkpoint::{HeadRequest, SharedSignals};
@@ -36,6 +36,7 @@ pub(super) fn describe(job: &Job, index: usize, files: &mut Files) -> Result<Pro
         command: command.trim_end().chars().take(COMMAND_LENGTH).collect(),
         is_stopped: member.frozen.stopped != 0 || pending_signals >> (libc::SIGSTOP - 1) & 1 != 0,
         placement: placement(member)?,
+        resources: resources(pid)?,
         directory: directory(pid)?.into(),
         settings: settings(member)?,
         ..Process::default()
@@ -79,6 +80,11 @@ fn placement(member: &Member) -> Result<Placement> {
         is_ordered: Fields::read(pid, "why")?.get("why") == Some("ordered"),
         rules: [lock?, nodes?, policy?, filter?],
     })
+}
+
+fn resources(pid: u32) -> Result<Option<Declaration>> {
+    let (resources, node) = mosix::System::at("/").process(pid)?.job().read()?;
+    Ok(Declaration::new(resources, node))
 }
 
 fn limits(pid: u32) -> Result<Vec<[u64; 2]>> {

@@ -106,6 +106,30 @@ impl Checkpoint {
         pass_extents(pipeline, content, take)
     }
 
+    /// Like [`Self::extents`], but omits the segments in which no extent `is_wanted`, by its start
+    /// and its end. Damage to those segments may go unnoticed.
+    pub(crate) fn some_extents(
+        &self,
+        content: &Content,
+        is_wanted: impl Fn([u64; 2]) -> bool,
+        mut take: impl FnMut(u64, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let (mut offset, end) = (content.offset, content.offset + content.length);
+        let (mut index, mut chained) = ([0; PAGE], 0);
+        while offset < end {
+            let left = end - offset;
+            self.file.read_exact_at(&mut index[..left.min(PAGE as u64) as usize], offset)?;
+            let extents = parse_index(&index).ok_or_else(|| altered(offset))?;
+            let length = segment_size(&extents, left).ok_or_else(|| altered(offset))? as u64;
+            let stated = u64::from_le_bytes(index.as_chunks().0[0]);
+            if extents.iter().any(|&(at, size)| is_wanted([at, at.saturating_add(size as u64)])) {
+                self.extents(&Content { offset, length, hash: chain(0, stated) }, &mut take)?;
+            }
+            (offset, chained) = (offset + length, chain(chained, stated));
+        }
+        check_chain(content, chained)
+    }
+
     /// Returns the pipeline that fills each buffer with the next verified segment of `content`, or
     /// leaves it empty after the last one.
     fn pipeline(&self, content: &Content) -> Result<Pipeline> {
@@ -166,10 +190,7 @@ impl SegmentReader {
             false => segment[..PAGE].copy_from_slice(&self.index),
         }
         let extents = parse_index(&segment[..PAGE]).ok_or_else(|| altered(offset))?;
-        let size = PAGE + extents.iter().map(|it| it.1.next_multiple_of(PAGE)).sum::<usize>();
-        if size as u64 > left.min(MAX_SEGMENT as u64) {
-            return Err(altered(offset));
-        }
+        let size = segment_size(&extents, left).ok_or_else(|| altered(offset))?;
         let end = if (size + PAGE) as u64 <= left { size + PAGE } else { size };
         self.transfer.read(&mut segment[PAGE..end], offset + PAGE as u64)?;
         self.index = segment[size..end].into();
@@ -198,6 +219,17 @@ fn pass_extents(
         chained = chain(chained, segment.stated_hash());
         pipeline.submit(segment);
     }
+    check_chain(content, chained)
+}
+
+/// Returns the size of a segment with these extents, unless it exceeds the `left` bytes.
+fn segment_size(extents: &[(u64, usize)], left: u64) -> Option<usize> {
+    let size = PAGE + extents.iter().map(|it| it.1.next_multiple_of(PAGE)).sum::<usize>();
+    (size as u64 <= left.min(MAX_SEGMENT as u64)).then_some(size)
+}
+
+/// Fails unless `chained` is the hash of all segments of `content`.
+fn check_chain(content: &Content, chained: u64) -> Result<()> {
     let is_complete = chained == content.hash;
     is_complete.then_some(()).ok_or_else(|| Error::damaged("a segment has been replaced"))
 }

@@ -56,6 +56,26 @@ fn refusal(change: impl FnOnce(&mut Value)) -> String {
     parse_manifest(value.to_string().as_bytes()).unwrap_err().to_string()
 }
 
+#[test]
+fn resources_are_optional() {
+    let mut value = serde_json::to_value(manifest()).unwrap();
+    let parse = |value: &Value| parse_manifest(value.to_string().as_bytes()).unwrap();
+    assert_eq!(value["processes"][0].get("resources"), None);
+    assert!(parse(&value).reservation().is_none());
+    let stored = json!({"cpus": 4, "memory": 3_u64 << 30, "is_reserved": true});
+    value["processes"][0]["resources"] = stored;
+    let manifest = parse(&value);
+    let (_, resources) = manifest.reservation().unwrap();
+    assert_eq!((resources.cpus, resources.memory), (4, 3 << 30));
+    assert_eq!(serde_json::to_value(manifest).unwrap(), value);
+    // An older release ignores the field, as this one ignores those of a later one.
+    value["processes"][0]["later"] = json!({"cpus": 4});
+    parse(&value);
+    let excessive = json!({"cpus": 1 << 20, "memory": 0, "is_reserved": false});
+    let error = refusal(|it| it["processes"][0]["resources"] = excessive);
+    assert!(error.ends_with("number of processors"), "{error}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
