@@ -229,7 +229,13 @@ impl Deputy {
 
     /// Returns the bytes of memory that the process has on its node.
     pub(crate) fn resident(&self, process: &Process) -> Result<u64> {
-        Ok(self.pages.usage(&process.leader())?.resident)
+        let usage = self.pages.usage(&process.leader())?;
+        process.set_needed(usage.needed);
+        // Each member of a family needs the memory that all share.
+        Ok(match process.family() {
+            Some(_) => usage.resident,
+            None => usage.resident.max(usage.needed),
+        })
     }
 
     /// Returns whether the guest's node responds to a usage request for the current task. An

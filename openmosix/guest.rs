@@ -10,9 +10,11 @@
 //! Locks: see Documentation/openmosix/internals/locking.rst. Only `Guest::layout` and the killable
 //! mutexes of connections are held across network I/O.
 
+pub(crate) mod binding;
 mod clocks;
 pub(crate) mod clone;
 mod dispatch;
+pub(crate) mod eviction;
 mod forward;
 mod futex;
 pub(crate) mod ids;
@@ -25,14 +27,14 @@ pub(crate) mod resume;
 pub(crate) mod rpc;
 mod seccomp;
 pub(crate) mod shmem;
-pub(crate) mod slice;
+mod shortage;
+mod slice;
 mod state;
 pub(crate) mod table;
 pub(crate) mod thread;
 pub(crate) mod thread_table;
 
 use crate::{
-    balance::decision::Why,
     cluster,
     link::receiver::Receiver,
     process::{
@@ -64,8 +66,10 @@ use crate::{
         Message, //
     },
 };
+use binding::CpuBinding;
 use clocks::HomeCpuClock;
 use core::ops::Range;
+use eviction::Residency;
 use kernel::{
     alloc::KVec,
     new_mutex,
@@ -89,10 +93,6 @@ use pages::PageServer;
 use rpc::RpcChannels;
 use thread_table::GuestThreads;
 
-/// Maximum number of eviction requests sent without any request from home in between. A process
-/// that is stopped at home does not read them, and a full stream would kill the guest.
-const MAX_UNANSWERED: u32 = 256;
-
 /// The identity of a guest on its home node.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
@@ -109,7 +109,7 @@ pub(crate) struct Origin {
 pub(crate) struct HomeTraits {
     /// The nanoseconds by which home's time of day is ahead.
     pub(crate) realtime_ahead: i64,
-    /// The number of CPUs of the home node.
+    /// The number of CPUs that the program may know of: those of home, or of its job.
     pub(crate) cpus: u32,
     /// A thread of the process has seccomp filters at home.
     pub(crate) has_seccomp: bool,
@@ -125,26 +125,6 @@ enum PageLink {
     Open(Arc<Receiver<PageServer>>),
     /// The guest has exited, or home has released the stream.
     Closed,
-}
-
-/// A pending request that the guest leave this node.
-#[derive(Clone, Copy)]
-struct Eviction {
-    why: Why,
-    /// The time of the decision, in milliseconds since boot.
-    since_ms: u64,
-    /// The time at which the request was last sent to home, if ever.
-    sent_ms: Option<u64>,
-}
-
-/// The state of a guest that the balancer of this node uses.
-#[derive(Default)]
-struct Residency {
-    /// The guest's load in hundredths of a process, once the guest has arrived.
-    share: Option<u32>,
-    eviction: Option<Eviction>,
-    /// The number of eviction requests sent since the last request from home.
-    unanswered: u32,
 }
 
 /// The state that the tasks of a guest share.
@@ -171,14 +151,16 @@ pub(crate) struct Guest {
     /// The fields of [`CallTotals`].
     local_calls: Atomic<u64>,
     overhead_ns: Atomic<u64>,
-    /// The CPU set of the threads, counted from 1; 0 until the guest has several threads.
-    cpu_set: Atomic<u32>,
+    #[pin]
+    binding: CpuBinding,
     /// The number of processes that use this guest: the process itself, a `vfork()` child, and
     /// forked children that do not have their own `Guest` yet.
     users: Atomic<u32>,
     memory: WeakAddressSpace,
     /// The number of threads that are quiesced and wait for home's verdict on a migration.
     quiesced: Atomic<u32>,
+    /// Home has cancelled the current transfer of the memory.
+    is_cancelled: Atomic<bool>,
     /// The process maps [home-resident shared memory](shmem).
     has_home_shmem: Atomic<bool>,
     /// The process maps memory that is [shared](shmem) with other guests on this node.
@@ -238,9 +220,10 @@ impl Guest {
                 fs_version: local::FsVersion::new(),
                 local_calls: Atomic::new(0),
                 overhead_ns: Atomic::new(0),
-                cpu_set: Atomic::new(0),
+                binding <- CpuBinding::new(),
                 users: Atomic::new(1),
                 quiesced: Atomic::new(0),
+                is_cancelled: Atomic::new(false),
                 memory,
                 has_home_shmem,
                 has_family_shmem,
@@ -261,7 +244,7 @@ impl Guest {
         &self.origin
     }
 
-    /// Returns the number of CPUs of the home node.
+    /// Returns the number of CPUs that the program may know of.
     pub(crate) fn cpus(&self) -> u32 {
         self.home.cpus
     }
@@ -272,11 +255,6 @@ impl Guest {
             local_calls: self.local_calls.load(Relaxed),
             overhead_ns: self.overhead_ns.load(Relaxed),
         }
-    }
-
-    /// Binds the current thread, one of several, to as many CPUs as home has.
-    pub(crate) fn confine(&self) {
-        crate::sys::task::confine(table::cpu_set(self) - 1);
     }
 
     /// Returns the tasks other than the first.
@@ -333,49 +311,14 @@ impl Guest {
         self.memory.get().map_or(0, count)
     }
 
+    /// Returns the bytes that would migrate. They include swap, and the mapped shared memory.
+    pub(crate) fn needed(&self) -> u64 {
+        self.memory.get().map_or(0, |mm| mm.dirty())
+    }
+
     /// Returns the page counts of the address space, or zeros if it has been freed.
     pub(crate) fn statm(&self) -> Statm {
         self.memory.get().map(|mm| mm.statm()).unwrap_or_default()
-    }
-
-    /// Returns the reason for which the guest must leave this node, if any.
-    pub(crate) fn eviction_reason(&self) -> Option<Why> {
-        self.residency.lock().eviction.map(|eviction| eviction.why)
-    }
-
-    /// Returns for how many milliseconds the eviction has been pending.
-    pub(crate) fn eviction_age_ms(&self, now_ms: u64) -> u64 {
-        let eviction = self.residency.lock().eviction;
-        eviction.map_or(0, |eviction| now_ms.saturating_sub(eviction.since_ms))
-    }
-
-    /// Sets or clears the eviction reason. Returns whether a request to home is due, which is never
-    /// the case before the guest has arrived.
-    pub(crate) fn update_eviction(&self, why: Option<Why>, now_ms: u64, resend_ms: u64) -> bool {
-        let mut residency = self.residency.lock();
-        let Some(why) = why else {
-            residency.eviction = None;
-            return false;
-        };
-        let before = residency.eviction.filter(|eviction| eviction.why == why);
-        let sent_ms = before.and_then(|eviction| eviction.sent_ms);
-        let due = residency.share.is_some()
-            && residency.unanswered < MAX_UNANSWERED
-            && sent_ms.is_none_or(|sent_ms| now_ms.saturating_sub(sent_ms) >= resend_ms);
-        if due {
-            residency.unanswered += 1;
-        }
-        residency.eviction = Some(Eviction {
-            why,
-            since_ms: before.map_or(now_ms, |eviction| eviction.since_ms),
-            sent_ms: if due { Some(now_ms) } else { sent_ms },
-        });
-        due
-    }
-
-    /// Records that the deputy is running, and thus reads eviction requests.
-    fn reset_unanswered(&self) {
-        self.residency.lock().unanswered = 0;
     }
 
     /// Sends an unsolicited message to the home node.

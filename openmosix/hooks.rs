@@ -7,6 +7,7 @@
 
 mod clone;
 mod isa;
+mod resources;
 
 use crate::{
     checkpoint::file::ImageFile,
@@ -158,12 +159,11 @@ pub(crate) unsafe extern "C" fn __openmosix_forked(child: *mut bindings::task_st
     let is_thread = !sys::task::is_process(child);
     match parent.role() {
         Role::Guest(thread) => clone::attach_guest(child, parent, thread),
-        _ if is_thread => {
-            if join(child, parent.process(), Role::Local).is_err() {
-                // The thread is attached later, on demand.
-                pr_debug!("no memory for thread {}\n", child.pid());
-            }
-        }
+        _ if is_thread => match join(child, parent.process(), Role::Local) {
+            Ok(state) => state.thread().inherit_affinity(parent.thread()),
+            // The thread is attached later, on demand.
+            Err(_) => pr_debug!("no memory for thread {}\n", child.pid()),
+        },
         role => {
             let is_away = matches!(role, Role::Deputy(_));
             if let Err(error) = clone::inherit(child, parent, is_away) {
@@ -290,6 +290,63 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
             })
         }
         _ => sys::fault::REFUSED,
+    }
+}
+
+/// C: `openmosix_lacks_memory()`. Before a write fault of a program; may sleep.
+#[export]
+pub(crate) extern "C" fn openmosix_lacks_memory() -> bool {
+    // SAFETY: The exit hook cannot run before this returns.
+    unsafe { current_state() }.is_some_and(resources::lacks_memory)
+}
+
+/// C: `openmosix_await_memory()`. After [`openmosix_lacks_memory`], with `mmap_lock` or a VMA lock
+/// held for reading. Returns whether the task has waited, and must repeat its access.
+#[export]
+pub(crate) extern "C" fn openmosix_await_memory() -> bool {
+    // SAFETY: The exit hook cannot run before this returns.
+    unsafe { current_state() }.is_some_and(resources::await_memory)
+}
+
+/// C: `__openmosix_may_commit()`. In `__vm_enough_memory()`; `mmap_lock` may be held.
+#[export]
+pub(crate) extern "C" fn __openmosix_may_commit(pages: u64) -> bool {
+    // SAFETY: The exit hook cannot run before this returns.
+    unsafe { current_state() }.is_some_and(|state| resources::may_commit(state, pages))
+}
+
+/// C: `openmosix_job_cpus()`. Returns the CPUs of the current task's job, or 0; does not sleep.
+#[export]
+pub(crate) extern "C" fn openmosix_job_cpus() -> u32 {
+    // SAFETY: The exit hook cannot run before this returns.
+    unsafe { current_state() }.map_or(0, |state| state.process().resources().cpus)
+}
+
+/// C: `openmosix_job_memory()`. Returns the bytes of the current task's job, or 0; does not sleep.
+#[export]
+pub(crate) extern "C" fn openmosix_job_memory() -> u64 {
+    // SAFETY: The exit hook cannot run before this returns.
+    unsafe { current_state() }.map_or(0, |state| state.process().resources().bytes)
+}
+
+/// C: `openmosix_job_affinity()`. In the affinity calls; may sleep; no locks held. Returns `-ENOSYS`
+/// if the call refers to the CPUs of this node.
+///
+/// # Safety
+///
+/// `task` is alive.
+#[export]
+pub(crate) unsafe extern "C" fn openmosix_job_affinity(
+    task: *mut bindings::task_struct,
+    len: u32,
+    mask: u64,
+    is_set: bool,
+) -> c_int {
+    // SAFETY: By the safety requirements. The exit hook cannot run before this returns.
+    let (task, state) = unsafe { (&*task.cast::<Task>(), current_state()) };
+    match state.and_then(|state| resources::affinity(state, task, (len, mask), is_set)) {
+        Some(result) => result.map_or_else(Error::to_errno, |size| size as c_int),
+        None => -(bindings::ENOSYS as c_int),
     }
 }
 

@@ -47,12 +47,13 @@ use kernel::prelude::*;
 use thread::ThreadImage;
 
 /// Sends the head of the image of the current process, whose threads have left `parts`. `family` is
-/// all zeros for a process without a family.
+/// all zeros for a process without a family. The program may know of `cpus`.
 pub(crate) fn send_head(
     target: &Target,
     parts: &[ThreadPart],
     claim: &Claim,
     family: Token,
+    cpus: u32,
 ) -> Result {
     let stream = &target.stream;
     let first = parts
@@ -61,7 +62,9 @@ pub(crate) fn send_head(
         .ok_or(ESRCH)?;
     let first = ThreadImage::decode(&first.bytes)?;
     stream.send(0, &ImageStart {})?;
-    first.task.send_from_home(stream, target.clocks.ahead)?;
+    first
+        .task
+        .send_from_home(stream, target.clocks.ahead, cpus)?;
     vmas::capture(stream, claim, family)?;
     guards::capture(stream, claim.mm())?;
     first.cpu.send(stream)?;

@@ -383,6 +383,7 @@ pub(crate) fn finish_deputy(state: &TaskState, end: DeputyEnd, regs: &mut Regs<'
             drop(state.set_role(Role::Local));
             // The kicks of a deputy have interrupted no call of the program.
             let _ = sys::task::take_kick();
+            state.process().threads().cancel_recall();
             state.process().leave_family();
             if deputy::table::recall_object_users().is_err() && !fatal_signal_pending() {
                 // The new program would see shared objects without their contents.

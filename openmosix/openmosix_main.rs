@@ -18,6 +18,7 @@
 //! omfs         the client and server of the cluster file system
 //! image        the state that a migration transfers
 //! process      per-process state: migration requests, rules, history
+//! room         the memory that processes can still get on this node
 //! cluster      membership, load information and settings
 //! link         connections between nodes
 //! grants       the leases that this node has granted
@@ -76,6 +77,7 @@ mod pure;
 mod quiesce_test;
 mod recorder;
 mod retry;
+mod room;
 mod sys;
 mod task_state;
 

@@ -10,11 +10,13 @@
 //! Locks: `Process::inner`, `Process::leader` and `Process::membership` are leaf spinlocks. See
 //! Documentation/openmosix/internals/locking.rst.
 
+pub(crate) mod affinity;
 pub(crate) mod clock;
 pub(crate) mod error;
 pub(crate) mod freeze;
 pub(crate) mod group;
 mod isa;
+pub(crate) mod job;
 pub(crate) mod log;
 pub(crate) mod policy;
 mod queue;
@@ -89,6 +91,8 @@ struct Inner {
     epoch: u32,
     placing: Placing,
     needs: IsaNeeds,
+    /// The largest mapping that a node on which the program has run would allow.
+    commit_limit: u64,
 }
 
 /// See the module documentation.

@@ -24,6 +24,9 @@
 
 #include <asm/elf.h>
 
+/* Guests die before the programs of the owner, to whose services systemd gives 200. */
+#define GUEST_OOM_SCORE_ADJ	500
+
 /* A user and group that own nothing on any node. */
 #define OPENMOSIX_GUEST_ID	4294901760U
 
@@ -89,6 +92,7 @@ int openmosix_become_guest(void)
 	ret = kernel_execve("/", argv, envp);
 	set_fs_root(current->fs, &root);
 	path_put(&root);
+	WRITE_ONCE(current->signal->oom_score_adj, GUEST_OOM_SCORE_ADJ);
 	/* See openmosix_allow_huge(). */
 	if (!ret)
 		mm_flags_set(MMF_DISABLE_THP_COMPLETELY, current->mm);

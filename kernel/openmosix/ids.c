@@ -14,6 +14,7 @@
 #include <linux/nsfs.h>
 #include <linux/nsproxy.h>
 #include <linux/openmosix/guest.h>
+#include <linux/openmosix/room.h>
 #include <linux/openmosix/vma.h>
 #include <linux/pid_namespace.h>
 #include <linux/sched/task.h>
@@ -21,8 +22,6 @@
 
 /* The home node may reuse a pid before the guest that had the pid is released on this node. */
 #define OPENMOSIX_ID_WAIT_MS	1000
-
-#define SLICE_PATH		"/sys/fs/cgroup/openmosix.slice"
 
 /**
  * openmosix_new_ids - create a pid namespace for guests
@@ -86,61 +85,6 @@ static void await_free_id(struct pid_namespace *namespace, pid_t id)
 	}
 }
 
-/*
- * Open the cgroup for guests. In the root cgroup no limits apply, and one guest would weigh as much
- * as the whole workload of the machine's owner. The administrator creates the cgroup.
- */
-static int open_slice(void)
-{
-	struct file *slice;
-
-	scoped_with_init_fs()
-		slice = filp_open(SLICE_PATH, O_PATH | O_DIRECTORY, 0);
-	return FD_ADD(O_CLOEXEC, slice);
-}
-
-/**
- * openmosix_slice_number - read a number from a file of the cgroup for guests
- * @name: the name of the file
- *
- * Return: the number, or U64_MAX if the file says "max" or does not exist.
- */
-u64 openmosix_slice_number(const char *name)
-{
-	char path[64], text[24] = "";
-	struct file *file;
-	u64 number;
-
-	snprintf(path, sizeof(path), SLICE_PATH "/%s", name);
-	scoped_with_kernel_creds() {
-		scoped_with_init_fs()
-			file = filp_open(path, O_RDONLY, 0);
-		if (IS_ERR(file))
-			return U64_MAX;
-		kernel_read(file, text, sizeof(text) - 1, &file->f_pos);
-	}
-	fput(file);
-	return kstrtou64(text, 10, &number) ? U64_MAX : number;
-}
-
-/* Moving the task later would take the write lock of all cgroups, and wait for a grace period. */
-static pid_t clone_into_slice(struct kernel_clone_args *args)
-{
-	struct kernel_clone_args into = *args;
-	pid_t pid = open_slice();
-
-	if (pid >= 0) {
-		into.flags |= CLONE_INTO_CGROUP;
-		into.cgroup = pid;
-		pid = kernel_clone(&into);
-	}
-	/* A lack of resources must not lift the limits. */
-	if (pid >= 0 || pid == -EAGAIN || pid == -ENOMEM || pid == -EEXIST)
-		return pid;
-	pr_info_once("openMosix: cannot join openmosix.slice (%d); guests are unlimited\n", pid);
-	return kernel_clone(args);
-}
-
 /* Clone the current worker, with the namespaces @ids and a descriptor table of its own. */
 static pid_t clone_guest(struct nsproxy *ids, struct kernel_clone_args *args)
 {
@@ -153,7 +97,7 @@ static pid_t clone_guest(struct nsproxy *ids, struct kernel_clone_args *args)
 		swap(current->nsproxy, ids);
 		swap(current->files, files);
 	}
-	pid = clone_into_slice(args);
+	pid = openmosix_clone_into_slice(args);
 	scoped_guard(task_lock, current) {
 		swap(current->nsproxy, ids);
 		swap(current->files, files);

@@ -5,6 +5,7 @@
  */
 #include <linux/cgroup.h>
 #include <linux/cpuidle.h>
+#include <linux/openmosix/room.h>
 #include <linux/openmosix/usage.h>
 #include <linux/posix-timers.h>
 #include <linux/psi.h>
@@ -219,6 +220,17 @@ u32 openmosix_running(bool only_rivals)
 				   !(only_rivals && waits_for_current(task));
 	}
 	return running;
+}
+
+/**
+ * openmosix_cpu_load - get the recent number of runnable tasks on a CPU, in hundredths
+ * @cpu: any number
+ */
+u32 openmosix_cpu_load(u32 cpu)
+{
+	if (cpu >= nr_cpu_ids || !cpu_online(cpu))
+		return 0;
+	return READ_ONCE(cpu_rq(cpu)->cfs.avg.runnable_avg) * 100 >> SCHED_CAPACITY_SHIFT;
 }
 
 /**

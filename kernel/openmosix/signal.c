@@ -21,7 +21,7 @@ static sigset_t bits_sigset(u64 bits)
 }
 
 /* Check whether a pending signal in @mask would take its default action. Requires siglock. */
-static bool has_default_pending(u64 mask)
+static int default_pending(u64 mask)
 {
 	sigset_t waiting;
 	int sig;
@@ -31,14 +31,14 @@ static bool has_default_pending(u64 mask)
 	for (sig = 1; sig <= _NSIG; sig++) {
 		if (sigismember(&waiting, sig) && (mask & sigmask(sig)) &&
 		    current->sighand->action[sig - 1].sa.sa_handler == SIG_DFL)
-			return true;
+			return sig;
 	}
-	return false;
+	return 0;
 }
 
 static bool dumps_core(void)
 {
-	return has_default_pending(SIG_KERNEL_COREDUMP_MASK);
+	return default_pending(SIG_KERNEL_COREDUMP_MASK);
 }
 
 /**
@@ -52,7 +52,7 @@ bool openmosix_will_terminate(void)
 	if (current->ptrace)
 		return fatal_signal_pending(current);
 	guard(spinlock_irq)(&current->sighand->siglock);
-	return has_default_pending(~(SIG_KERNEL_IGNORE_MASK | SIG_KERNEL_STOP_MASK));
+	return default_pending(~(SIG_KERNEL_IGNORE_MASK | SIG_KERNEL_STOP_MASK));
 }
 
 /**
@@ -367,6 +367,32 @@ void openmosix_consume_kill(void)
 		return;
 	sigdelset(&current->pending.signal, SIGKILL);
 	clear_thread_flag(TIF_SIGPENDING);
+}
+
+/**
+ * openmosix_die_without_core - end the current process with a signal, but dump no core
+ * @sig: the signal, or 0 for a pending one that would dump core
+ *
+ * Like a fatal signal, this only makes the threads exit on their way to user mode.
+ *
+ * Return: false if there is no such signal.
+ */
+bool openmosix_die_without_core(u32 sig)
+{
+	struct signal_struct *signal = current->signal;
+
+	guard(spinlock_irq)(&current->sighand->siglock);
+	sig = sig ?: default_pending(SIG_KERNEL_COREDUMP_MASK);
+	if (!sig || !valid_signal(sig))
+		return false;
+	if (!(signal->flags & SIGNAL_GROUP_EXIT) && !signal->group_exec_task) {
+		signal->group_exit_code = sig;
+		signal->flags = SIGNAL_GROUP_EXIT;
+		zap_other_threads(current);
+		sigaddset(&current->pending.signal, SIGKILL);
+		set_thread_flag(TIF_SIGPENDING);
+	}
+	return true;
 }
 
 /**

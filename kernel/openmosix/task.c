@@ -4,7 +4,6 @@
  * reasons, and system call state. Signals are handled in signal.c. The policy is in openmosix/.
  */
 #include <linux/cgroup.h>
-#include <linux/cpuset.h>
 #include <linux/fdtable.h>
 #include <linux/file.h>
 #include <linux/futex.h>
@@ -249,55 +248,6 @@ u32 openmosix_task_stay(struct task_struct *task)
 			stay |= thread_stay(thread);
 	}
 	return stay;
-}
-
-/**
- * openmosix_cpus - get the number of CPUs that programs see on this node
- */
-u32 openmosix_cpus(void)
-{
-	return num_present_cpus();
-}
-
-/**
- * openmosix_set_cpus - limit the CPU numbers reported to the current guest to those of its home
- * @cpus: the number of CPUs at home
- */
-void openmosix_set_cpus(u32 cpus)
-{
-	current->openmosix_cpus = cpus < nr_cpu_ids ? cpus : 0;
-	/* A child must not inherit the affinity that openmosix_confine() set. */
-	if (current->openmosix_cpus && thread_group_empty(current))
-		set_cpus_allowed_ptr(current, cpu_possible_mask);
-}
-
-/**
- * openmosix_confine - run the current thread of a guest on one CPU per reported number
- * @set: selects among the possible sets of CPUs; equal for all threads of a guest
- *
- * A program may use per-CPU data without a lock, so two running threads must not
- * see the same number. Consecutive values of @set select disjoint sets as far as
- * the node has CPUs.
- */
-void openmosix_confine(u32 set)
-{
-	u32 cpus = current->openmosix_cpus;
-	cpumask_var_t mask;
-
-	if (!cpus || !alloc_cpumask_var(&mask, GFP_KERNEL))
-		return;
-	cpuset_cpus_allowed(current, mask);
-	for (u32 number = 0; number < cpus; number++) {
-		u32 choices = 0, seen = 0, cpu;
-
-		for (cpu = number; cpu < nr_cpu_ids; cpu += cpus)
-			choices += cpumask_test_cpu(cpu, mask);
-		for (cpu = number; cpu < nr_cpu_ids; cpu += cpus)
-			if (cpumask_test_cpu(cpu, mask) && seen++ != set % choices)
-				cpumask_clear_cpu(cpu, mask);
-	}
-	set_cpus_allowed_ptr(current, mask);
-	free_cpumask_var(mask);
 }
 
 /** openmosix_set_asleep - show the current deputy as sleeping, or as running */

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     deputy::Deputy,
+    error::Growing,
     fault_inject::{
         self,
         Point, //
@@ -24,7 +25,7 @@ use crate::{
         stream::{
             Frame,
             ImageSink, //
-        }, //
+        },
     },
     process::{
         error::MigrationError,
@@ -51,6 +52,7 @@ use crate::{
     },
     wire::{
         self,
+        changes,
         checkpoint::{
             BackingData,
             BackingRequest,
@@ -68,7 +70,7 @@ use crate::{
         },
         Kind,
         Records, //
-    }, //
+    },
 };
 use core::cell::Cell;
 use kernel::{
@@ -79,6 +81,9 @@ use kernel::{
 
 /// The kinds of mappings whose current contents a guest has.
 const AT_GUEST: u32 = DELEGATED | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHMEM;
+
+/// The bytes of changes from which [`FrozenProcess::store`] sends a message to the guest.
+const STORE_BYTES: usize = wire::BULK - 2 * wire::PAGE;
 
 /// The request that ends [`FrozenProcess::serve`].
 pub(super) enum Thaw {
@@ -158,6 +163,7 @@ impl<'a> FrozenProcess<'a> {
                 Kind::MemoryRequest => self.send_memory()?,
                 Kind::BackingRequest => self.send_file(&frame)?,
                 Kind::FetchShared => self.send_shared(&frame)?,
+                Kind::Pages if self.process.is_held() => self.store(frame)?,
                 _ => return Err(EPROTO.into()),
             }
         }
@@ -230,6 +236,26 @@ impl<'a> FrozenProcess<'a> {
         }
         forwarded?;
         Ok(self.channel.send_part(&ImageEnd { pages: 0 })?)
+    }
+
+    /// Stores pages of a restarted process where it runs. A tool sends them after the migration if
+    /// they would not fit at home.
+    fn store(&self, frame: Frame) -> Result {
+        fault_inject::hit(Point::RestartCopy)?;
+        let Some(deputy) = self.deputy else {
+            return image::memory::install(frame, &self.mm).map(drop);
+        };
+        let (addr, count) = frame.place()?;
+        let pages = frame.into_pages().into_full()?;
+        let mut encoded = KVVec::with_capacity(STORE_BYTES + 2 * wire::PAGE, GFP_KERNEL)?;
+        for (addr, data) in wire::pages::addresses(addr, count).zip(pages.iter()) {
+            changes::put(addr, data, &mut Growing(&mut encoded)).map_err(|_| ENOMEM)?;
+            if encoded.len() >= STORE_BYTES {
+                deputy.pages().change(&encoded)?;
+                encoded.clear();
+            }
+        }
+        deputy.pages().change(&encoded)
     }
 
     /// Returns the deputy if the guest has the current contents of the mapping at `addr`.

@@ -390,7 +390,14 @@ impl Deputy {
             sys::task::kick(&sys::task::current());
         }
         let _ = sys::task::lost_fd();
-        let result = self.thread.run_call(nr, program, args);
+        let run = || self.thread.run_call(nr, program, args);
+        let result = match syscall::operation(nr) {
+            // The guest dies with the other threads, and releases the robust futexes itself.
+            CallOp::Exec if process.threads().count() > 1 => {
+                sys::task::exec_without_robust_list(run)
+            }
+            _ => run(),
+        };
         self.kicks.turn_off();
         if sys::task::lost_fd() && is_restart(result) && !signal::pending() {
             // A restart by number could reach another file.

@@ -55,7 +55,7 @@ impl Deputy {
         let last = self.state.lock().files;
         let passed = now_ms().saturating_sub(last.invalidated_ms);
         (self.files.has_events() && (last.is_urgent || passed >= INVALIDATE_INTERVAL_MS))
-            || (last.needs_home && passed >= RECALL_RETRY_MS)
+            || (last.needs_home && passed >= RECALL_RETRY_MS && self.pages.size.fits_home())
     }
 
     /// Waits for the next frame. Returns `None` if a pause may be due. A signal or a kick interrupts
@@ -86,8 +86,10 @@ impl Deputy {
     /// home.
     #[inline(never)]
     pub(super) fn send_invalidations(&self, process: &Process) -> Result {
-        // The parent of a `vfork()` child handles the events for the memory that both use.
-        if process.threads().count() > 1 || self.is_vfork_child() || !self.files.take() {
+        // Several threads return home instead, if they can. The parent of a `vfork()` child handles
+        // the events for the memory that both use.
+        let returns = process.threads().count() > 1 && process.fits_home();
+        if returns || self.is_vfork_child() || !self.files.take() {
             return Ok(());
         }
         let mut needs_home = false;

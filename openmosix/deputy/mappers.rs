@@ -8,9 +8,9 @@ use super::table::{
     self,
     AwayProcess, //
 };
-use crate::sys::{
-    family::KINDS,
-    machine::free_memory, //
+use crate::{
+    room,
+    sys::family::KINDS, //
 };
 use kernel::{
     bindings::uid_t,
@@ -43,7 +43,7 @@ pub(crate) fn recall(user: uid_t, device: u32) -> Result {
     let follows = |it: &AwayProcess| brings_family && is_of_user(it, user) && has_family(it);
     let returning = table::entries().filter(|it| is_due(it) || follows(it));
     let bytes = returning.fold(0, |sum, it| it.remote_bytes().saturating_add(sum));
-    if bytes > free_memory() || table::entries().any(|it| is_due(&it) && it.has_failed_return()) {
+    if !room::fits_home(bytes) || table::entries().any(|it| is_due(&it) && it.has_failed_return()) {
         return Err(ECANCELED);
     }
     table::recall_if(is_due);

@@ -8,6 +8,7 @@
 
 use super::{
     copies::PageCopies,
+    usage::GuestSize,
     writeback::FailedReturns,
     Deputy, //
 };
@@ -100,6 +101,7 @@ pub(crate) struct PageStream {
     #[pin]
     pub(super) copies: Mutex<PageCopies>,
     pub(super) failed_returns: FailedReturns,
+    pub(super) size: GuestSize,
     /// The windows that `vfork()` children have left in the address space.
     #[pin]
     left: SpinLock<KVec<LeftWindow>>,
@@ -119,16 +121,17 @@ impl PageStream {
     pub(crate) fn new(stream: Stream, token: Token) -> Result<Arc<Self>> {
         Arc::pin_init(
             pin_init!(Self {
-                            stream,
-                            token,
-                            last <- new_killable_mutex!(0, "PageStream::last"),
-                            is_over: Atomic::new(false),
-                            copying <- new_killable_mutex!((), "PageStream::copying"),
-                            copies <- new_mutex!(PageCopies::new(), "PageStream::copies"),
-            failed_returns: FailedReturns::new(),
-                            left <- new_spinlock!(KVec::new(), "PageStream::left"),
-                            has_left: Atomic::new(false),
-                        }),
+                stream,
+                token,
+                last <- new_killable_mutex!(0, "PageStream::last"),
+                is_over: Atomic::new(false),
+                copying <- new_killable_mutex!((), "PageStream::copying"),
+                copies <- new_mutex!(PageCopies::new(), "PageStream::copies"),
+                failed_returns: FailedReturns::new(),
+                size: GuestSize::new(),
+                left <- new_spinlock!(KVec::new(), "PageStream::left"),
+                has_left: Atomic::new(false),
+            }),
             GFP_KERNEL,
         )
     }
@@ -257,8 +260,20 @@ impl PageStream {
         done.read().map(drop)
     }
 
+    /// Tells the guest's node that its eviction has found no other node.
+    pub(crate) fn refuse_eviction(&self) -> Result {
+        let done = self.request(Deadline::ms(limits::USAGE_POLL_MS), &pages::EvictRefused {})?;
+        done.read().map(drop)
+    }
+
+    /// Asks the guest to stop sending its memory.
+    pub(super) fn cancel_memory(&self) -> Result {
+        let done = self.request(Deadline::ms(REMOTE_ACCESS_MS), &pages::CancelMemory {})?;
+        done.read().map(drop)
+    }
+
     /// Applies encoded [`Changes`] to the guest's memory.
-    pub(super) fn change(&self, changes: &[u8]) -> Result {
+    pub(crate) fn change(&self, changes: &[u8]) -> Result {
         if changes.is_empty() {
             return Ok(());
         }

@@ -29,12 +29,14 @@ impl Deputy {
     pub(super) fn recall_reason(&self, process: &Process) -> Option<RecallReason> {
         // The parent of a `vfork()` child answers for the memory that both use.
         let owns_memory = !self.is_vfork_child();
+        // A recall that is bound to fail would keep all signals from the process.
+        let may_return = || owns_memory && process.fits_home();
         let is_stale = || self.files.has_events() && process.threads().count() > 1;
         if sys::task::traced() || signal::dumps_core() {
             Some(RecallReason::Inspection)
-        } else if owns_memory && (self.file_needs_home() || is_stale()) {
+        } else if (self.file_needs_home() || is_stale()) && may_return() {
             Some(RecallReason::MappedFile)
-        } else if owns_memory && self.mirror.is_outdated() {
+        } else if self.mirror.is_outdated() && may_return() {
             Some(RecallReason::Settings)
         } else {
             self.requested_recall(process)

@@ -37,7 +37,8 @@ use crate::{
             Trap, //
         },
         mm::PAGE,
-        signal, //
+        signal,
+        task, //
     },
     wire::{
         life::{
@@ -45,6 +46,7 @@ use crate::{
             MemoryRequest,
             Quiesced, //
         },
+        pages::Zeros,
         prepare::{
             Abort,
             Reason, //
@@ -117,6 +119,16 @@ impl QuiescedThread {
             restarts_at_home,
             since,
         })
+    }
+
+    /// Ends the current process without a core dump, if this thread has stopped for a fatal signal.
+    /// Returns whether it has.
+    pub(crate) fn die_without_core(&self) -> bool {
+        match self.image.as_ref().ok().and_then(|it| it.fault.as_ref()) {
+            Some(fault) => signal::die_without_core(signal::number(&fault.info)),
+            // A tracer may still discard the signal.
+            None => !task::traced() && signal::die_without_core(0),
+        }
     }
 
     /// Returns whether the thread restarts a futex wait.
@@ -244,8 +256,8 @@ impl Deputy {
     /// Requests the memory of a quiesced process, and passes each frame to `sink`. Returns the sum
     /// of the page counts that `sink` returns.
     ///
-    /// The guest reads nothing until it has sent everything, so the frames after a failure are
-    /// received and dropped. The caller holds a [`PriorityBoost`].
+    /// After a failure the guest is asked to stop, and the frames on their way are dropped. The
+    /// caller holds a [`PriorityBoost`].
     pub(crate) fn recv_memory(
         &self,
         mut sink: impl FnMut(Frame) -> Result<u64, MigrationError>,
@@ -261,7 +273,14 @@ impl Deputy {
                 PriorityBoost::raise();
             }
             match frame.kind() {
-                Kind::Pages | Kind::Zeros => pages = pages.and_then(|sum| Ok(sum + sink(frame)?)),
+                Kind::Pages | Kind::Zeros if pages.is_err() => {}
+                Kind::Pages | Kind::Zeros => {
+                    pages = pages.and_then(|sum| Ok(sum + sink(frame)?));
+                    if pages.is_err_and(|it| !matches!(it, MigrationError::GuestLost(_))) {
+                        // If this fails, the guest sends everything.
+                        let _ = self.pages.cancel_memory();
+                    }
+                }
                 Kind::ImageEnd => return pages,
                 Kind::Abort => return pages.and(Err(refusal(&frame).map_err(lost)?)),
                 _ => return Err(lost(EPROTO)),
@@ -275,10 +294,19 @@ impl Deputy {
     /// Installs the private memory of a quiesced process at home. Returns the number of pages.
     pub(crate) fn fetch_memory(&self) -> Result<u64, MigrationError> {
         let injected = fault_inject::hit(Point::ReturnMemory).map_err(|_| MigrationError::NoMemory);
+        let mut room = self.pages.size.take_room();
+        let room = room.as_mut().ok_or(MigrationError::NoMemory)?;
         // The pages must not be charged twice.
         self.claim.hide();
         let pages = self.recv_memory(|frame| {
             injected?;
+            let count = match frame.read::<Zeros>() {
+                Ok(zeros) => zeros.place().map_or(0, |(_, count)| count),
+                Err(_) => frame.place().map_or(0, |(_, count)| count),
+            };
+            if !room.install((count * PAGE) as u64) {
+                return Err(MigrationError::NoMemory);
+            }
             image::memory::install(frame, self.mm()).map_err(|error| {
                 if error == ENOSPC {
                     self.note_full(kernel::current!());

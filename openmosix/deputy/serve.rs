@@ -362,6 +362,10 @@ impl<'a> ReceiveLoop<'a> {
                 self.handle_paused(&paused)
             }
             Kind::Evict => handle_evict(process, &frame),
+            Kind::Starved => {
+                deputy.dialogue(DeputyDialogue::time_out);
+                Ok(())
+            }
             _ => Err(EPROTO),
         }
     }
@@ -396,12 +400,14 @@ impl<'a> ReceiveLoop<'a> {
 fn handle_evict(process: &Process, frame: &Frame) -> Result {
     let evict: life::Evict = frame.read()?;
     let reason = evict.why.variant();
-    process.evict(match reason {
+    let why = match reason {
+        Some(Reason::Oom) => Why::Oom,
         Some(Reason::Memory) => Why::Memory,
         Some(Reason::Limit) => Why::Limit,
         Some(Reason::Expel) => Why::Expel,
         _ => return Err(EPROTO),
-    });
+    };
+    process.evict(why, evict.needed);
     Ok(())
 }
 

@@ -12,18 +12,19 @@ use super::{
 use crate::{
     link::stream::Stream,
     process::group::family::Family,
+    room::ReturnRoom,
     sys::{
         family::Extent,
         mm::{
             AddressSpace,
             Vma,
             PAGE, //
-        }, //
+        },
     },
     wire::{
         pages::Pages,
         Kind, //
-    }, //
+    },
 };
 use core::ops::Range;
 use kernel::prelude::*;
@@ -31,11 +32,13 @@ use kernel::prelude::*;
 /// Stores all shared memory that the members may have changed at home.
 #[inline(never)]
 pub(crate) fn fetch_objects(family: &Family) -> Result {
+    let mut room = ReturnRoom::take(0, 0).ok_or(ENOMEM)?;
+    let admit = &mut |bytes| room.install(bytes);
     // No member exits meanwhile: it could not withdraw from the closed round.
     for task in family.tasks()? {
         let mm = AddressSpace::of(&task);
         let deputy = mm.and_then(|mm| table::first_deputy(&mm)).ok_or(ESRCH)?;
-        let store = |range| deputy.write_back(Some(family), range, Extent::All);
+        let store = |range| deputy.write_back_within(Some(family), range, Extent::All, admit);
         let result = deputy.for_each_claim(family, |vma| vma.may_write != 0, store);
         if result == Err(ENOSPC) {
             deputy.note_full(&task);

@@ -387,6 +387,9 @@ pub(crate) fn return_and_wait(mm: usize) -> Result {
         // The process has just returned. If it exited instead, the mark left on `mm` shows that.
         return Ok(());
     };
+    if !entry.process.fits_home() {
+        return Err(ENOMEM);
+    }
     entry.request_return()?;
     await_return(mm, Wait::Killable, Deadline::ms(RETURN_MS))
 }

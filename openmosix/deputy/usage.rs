@@ -12,9 +12,11 @@ use crate::{
     process::{
         log,
         stay::Stay,
-        Destination,
-        MigrationRequest,
         Process, //
+    },
+    room::{
+        self,
+        ReturnRoom, //
     },
     sys::{
         self,
@@ -22,7 +24,13 @@ use crate::{
     },
     wire::life, //
 };
-use kernel::prelude::*;
+use kernel::{
+    prelude::*,
+    sync::atomic::{
+        Atomic,
+        Relaxed, //
+    },
+};
 
 /// The maximum and minimum milliseconds between polls of a guest that makes no calls.
 const MAX_POLL_MS: u32 = 500;
@@ -37,6 +45,36 @@ const BUSY_POLL_MS: u32 = 1_000;
 
 /// Milliseconds for which a killed process waits for the final usage of its guest.
 const LAST_POLL_MS: u32 = 250;
+
+/// The size of a guest at the latest poll by any of its deputies. See [`life::Usage`].
+pub(super) struct GuestSize {
+    needed: Atomic<u64>,
+    resident: Atomic<u64>,
+}
+
+impl GuestSize {
+    pub(super) fn new() -> Self {
+        Self {
+            needed: Atomic::new(0),
+            resident: Atomic::new(0),
+        }
+    }
+
+    fn set(&self, usage: &life::Usage) {
+        self.needed.store(usage.needed, Relaxed);
+        self.resident.store(usage.resident, Relaxed);
+    }
+
+    /// Returns whether the guest's memory fits at home.
+    pub(super) fn fits_home(&self) -> bool {
+        room::fits_home(self.needed.load(Relaxed))
+    }
+
+    /// Takes the room for the guest's memory at home, if there is enough.
+    pub(super) fn take_room(&self) -> Option<ReturnRoom> {
+        ReturnRoom::take(self.needed.load(Relaxed), self.resident.load(Relaxed))
+    }
+}
 
 /// Returns the milliseconds until the next poll of the guest's CPU time. No CPU timer can expire
 /// earlier.
@@ -86,6 +124,8 @@ pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
     sys::task::set_asleep(usage.asleep != 0);
     charge(deputy, &usage);
     deputy.report(process, usage.totals);
+    process.set_needed(usage.needed);
+    deputy.pages.size.set(&usage);
     if process.is_leader() && !deputy.is_vfork_child() {
         process.set_guest_usage(usage.resident, u32::try_from(usage.running).unwrap_or(0));
         account_memory(deputy, usage.resident);
@@ -114,8 +154,8 @@ fn check_stay_reasons(deputy: &Deputy, process: &Process) {
     }
     deputy.local.check(process);
     let stays = Stay::of(&process.leader(), None).needs_home() || deputy.mirror.is_outdated();
-    if stays && process.destination() != Some(Destination::Home) {
-        process.request(MigrationRequest::HOME);
+    if stays {
+        process.request_return();
     }
 }
 

@@ -217,8 +217,20 @@ impl Deputy {
     pub(super) fn write_back(
         &self,
         family: Option<&Family>,
+        range: Range<u64>,
+        extent: Extent,
+    ) -> Result {
+        self.write_back_within(family, range, extent, &mut |_| true)
+    }
+
+    /// Like [`Self::write_back`], but fails with `ENOMEM` unless `admit` accepts the bytes of each
+    /// run of pages.
+    pub(super) fn write_back_within(
+        &self,
+        family: Option<&Family>,
         mut range: Range<u64>,
         extent: Extent,
+        admit: &mut dyn FnMut(u64) -> bool,
     ) -> Result {
         let mut result = Ok(());
         while !range.is_empty() {
@@ -230,7 +242,11 @@ impl Deputy {
             let Some(frame) = self.pages.fetch_shared(&range, extent)? else {
                 break;
             };
-            for (addr, data) in frame.read::<Pages<'_>>()?.iter() {
+            let pages: Pages<'_> = frame.read()?;
+            if !admit(pages.content().len() as u64) {
+                return Err(ENOMEM);
+            }
+            for (addr, data) in pages.iter() {
                 if !range.contains(&addr) {
                     return Err(EPROTO);
                 }

@@ -86,7 +86,8 @@ pub(super) enum CallOutcome {
     Result(i64),
     /// The process must return home and repeat the call there.
     HomeFirst,
-    /// A signal has arrived with a reply. Its frame is set up here, and the call is repeated.
+    /// The call is repeated: it waits for memory, or a signal has arrived with a reply and gets its
+    /// frame first.
     Repeat,
 }
 
@@ -107,7 +108,8 @@ impl GuestThread {
         let (nr, args) = regs.call();
         let round_trips = self.rpc.round_trips();
         let outcome = self.resolve(nr, &args, &mut regs);
-        if self.rpc.round_trips() == round_trips && !matches!(outcome, Ok(CallOutcome::HomeFirst)) {
+        let is_made = !matches!(outcome, Ok(CallOutcome::HomeFirst | CallOutcome::Repeat));
+        if self.rpc.round_trips() == round_trips && is_made {
             self.guest.local_calls.add(1, Relaxed);
         }
         let is_native = matches!(outcome, Ok(CallOutcome::Native));
@@ -146,6 +148,9 @@ impl GuestThread {
     fn resolve(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
         if regs.is_compat() {
             return Ok(CallOutcome::HomeFirst);
+        }
+        if let Some(outcome) = self.await_room(nr, args)? {
+            return Ok(outcome);
         }
         if let Some(outcome) = self.apply_filters(nr, args, regs)? {
             return Ok(outcome);

@@ -48,10 +48,6 @@ impl GuestThread {
                 Ok(None)
             }
             CallOp::Futex => self.futex(args, regs).map(Some),
-            // `execve()` kills the other threads, both here and at home.
-            CallOp::Exec if !self.is_vfork_child && !self.is_single_threaded() => {
-                Ok(Some(CallOutcome::HomeFirst))
-            }
             CallOp::Futex2 { .. } => Ok(Some(CallOutcome::HomeFirst)),
             CallOp::Membarrier => self.membarrier(nr, args, regs).map(Some),
             _ => Ok(None),

@@ -14,20 +14,28 @@ use crate::{
         thread::ThreadImage, //
     },
     link::{
-        stream::Stream,
+        stream::{
+            ImageSink,
+            Stream, //
+        },
         Deadline,
         Wait, //
     },
     retry,
     sys::{
         self,
-        boost::PriorityBoost, //
+        boost::PriorityBoost,
         cpu,
         mm::{
             AddressSpace,
             PageScope, //
         },
+        pages::Held,
         signal,
+        wait::{
+            ignore_timeout,
+            poll_until, //
+        },
     },
     wire::{
         life,
@@ -35,30 +43,68 @@ use crate::{
             Abort,
             Reason, //
         },
-        Kind, //
+        Kind,
+        Message, //
     },
 };
 use core::mem::take;
 use kernel::{
     prelude::*,
-    sync::atomic::Relaxed, //
+    sync::atomic::{
+        Atomic,
+        Relaxed, //
+    },
 };
 
 /// Milliseconds for which a return after a fault is retried while home is out of memory.
 const FAULT_MS: u32 = 60_000;
 
+/// Milliseconds after which an instruction that needs home is repeated if the return has failed.
+const REPEAT_MS: u32 = 500;
+
+/// The stream to home, for as long as home wants the memory.
+struct MemorySink<'a> {
+    stream: &'a Stream,
+    is_cancelled: &'a Atomic<bool>,
+}
+
+impl MemorySink<'_> {
+    fn stream(&self) -> Result<&Stream> {
+        let is_wanted = !self.is_cancelled.load(Relaxed);
+        is_wanted.then_some(self.stream).ok_or(ECANCELED)
+    }
+}
+
+impl ImageSink for MemorySink<'_> {
+    fn send_part<'a, M: Message<'a>>(&self, message: &M) -> Result {
+        self.stream()?.send_part(message)
+    }
+
+    fn send_pages(&self, addr: u64, pages: Held) -> Result {
+        self.stream()?.send_pages(addr, pages)
+    }
+}
+
 impl GuestThread {
-    /// Returns home because of a fault, or to access home-resident memory. The thread cannot
-    /// continue here, so the return is retried while home is out of memory.
-    pub(super) fn leave_for_fault(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
-        // After an invalid opcode the program is healthy, and can wait for any time.
-        let deadline = match why {
-            Reason::Processor => Deadline::NEVER,
-            _ => Deadline::ms(FAULT_MS),
-        };
-        retry::on_enomem(deadline, || {
-            self.leave(why, fault)?.then_some(()).ok_or(ENOMEM)
+    /// Returns home because of a fatal fault. The thread cannot continue here, so the return is
+    /// retried while home is out of memory.
+    pub(super) fn leave_for_fault(&self, fault: Option<[u8; signal::INFO]>) -> Result {
+        retry::on_enomem(Deadline::ms(FAULT_MS), || {
+            self.leave(Reason::Failed, fault)?
+                .then_some(())
+                .ok_or(ENOMEM)
         })
+    }
+
+    /// Returns home for an instruction that only works there. The program is healthy, so until home
+    /// has room, it handles its signals and repeats the instruction.
+    pub(super) fn leave_to_repeat(&self, why: Reason) -> Result {
+        if !self.leave(why, None)? {
+            let has_event = || self.rpc.has_event();
+            ignore_timeout(poll_until(Deadline::ms(REPEAT_MS), 20, has_event))?;
+            sys::task::raise_resume();
+        }
+        Ok(())
     }
 
     /// Quiesces the thread and sends its state home. Returns whether the process has migrated, home
@@ -156,7 +202,13 @@ impl GuestThread {
         // Home reads only this stream now, and must learn of an eviction.
         self.guest.channels.prefer(&self.rpc);
         let _together = stream.connection().together();
-        image::send_memory(stream, &AddressSpace::current()?, PageScope::Own).map(drop)
+        let is_cancelled = &self.guest.is_cancelled;
+        is_cancelled.store(false, Relaxed);
+        let sink = MemorySink {
+            stream,
+            is_cancelled,
+        };
+        image::send_memory(&sink, &AddressSpace::current()?, PageScope::Own).map(drop)
     }
 }
 

@@ -169,9 +169,17 @@ impl Receive for PageServer {
 
 /// Serves one request.
 fn serve(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
-    if frame.kind() == Kind::UsageRequest {
-        return report_usage(guest, memory, stream, frame);
+    match frame.kind() {
+        Kind::UsageRequest => return report_usage(guest, memory, stream, frame),
+        Kind::EvictRefused => guest.refuse_eviction(machine::now_ms()),
+        Kind::CancelMemory => guest.is_cancelled.store(true, Relaxed),
+        _ => return serve_memory(guest, memory, stream, frame),
     }
+    stream.send(frame.seq(), &pages::Done { len: 0 })
+}
+
+/// Serves a request that accesses memory.
+fn serve_memory(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
     if matches!(frame.kind(), Kind::Poke | Kind::Terminate) {
         local::suspend(guest.origin.node);
     }
@@ -207,6 +215,7 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
         &Usage {
             cpu_ns: sys::task::cpu_time(task),
             resident: guest.resident(),
+            needed: memory.dirty(),
             peak: memory.peak(),
             minor_faults,
             major_faults,

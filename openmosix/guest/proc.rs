@@ -33,6 +33,8 @@ const FILES: &[ProcFile<Arc<Guest>>] = &[
         c"from",
         Show::Number(|guest| Ok(guest.origin().node.get().into())),
     ),
+    // The reason for which the guest has to leave, and whether its home has found a node.
+    ProcFile::new(c"eviction", Show::Text(show_eviction)),
     // Pid and name at home.
     ProcFile::new(c"identity", Show::Text(show_identity)),
     // The memory in pages, as `/proc/PID/statm` of Linux has it.
@@ -53,6 +55,17 @@ pub(super) fn show(guest: Arc<Guest>) -> Result<Files<Arc<Guest>>> {
     let pid = u32::try_from(guest.task().pid()).map_err(|_| EINVAL)?;
     let dir = Dir::numbered(pid, GUESTS.as_ref().ok_or(ENODEV)?)?;
     Files::new(dir, &[FILES], guest)
+}
+
+fn show_eviction(guest: &Arc<Guest>, to: &SeqFile) -> Result {
+    match guest.eviction() {
+        Some(push) if push.is_refused(machine::now_ms()) => {
+            seq_print!(to, "{} nowhere\n", push.why.name())
+        }
+        Some(push) => seq_print!(to, "{} pending\n", push.why.name()),
+        None => seq_print!(to, "none\n"),
+    }
+    Ok(())
 }
 
 fn show_identity(guest: &Arc<Guest>, to: &SeqFile) -> Result {

@@ -57,6 +57,7 @@ impl GuestThread {
     }
 
     fn try_resume(&self, regs: &mut Regs<'_>) -> Result {
+        self.guest.binding.await_change();
         self.local.flush_if_due()?;
         let connection = self.rpc.stream().connection();
         // A thread in the vDSO must run. The futex waiters may be quiesced and waiting for it.
@@ -75,7 +76,7 @@ impl GuestThread {
         }
         let fault = self.fault.lock().take();
         if fault.is_some() {
-            return self.leave_for_fault(Reason::Failed, fault);
+            return self.leave_for_fault(fault);
         }
         let place = ProgramPlace {
             in_vdso: regs.in_vdso(),
@@ -116,9 +117,9 @@ impl GuestThread {
                 }
             }
             GuestStep::ReturnHome(PendingWork::InvalidOpcode) => {
-                self.leave_for_fault(Reason::Processor, None)?
+                self.leave_to_repeat(Reason::Processor)?
             }
-            GuestStep::ReturnHome(_) => self.leave_for_fault(Reason::Failed, None)?,
+            GuestStep::ReturnHome(_) => self.leave_to_repeat(Reason::Failed)?,
         }
         Ok(())
     }

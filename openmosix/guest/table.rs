@@ -136,24 +136,6 @@ pub(crate) fn remove(guest: &Guest) {
     drop(entry);
 }
 
-/// Returns the CPU set of a guest. The first call assigns the lowest one that no guest has.
-pub(super) fn cpu_set(guest: &Guest) -> u32 {
-    let set_of = |guest: &Guest| guest.cpu_set.load(Relaxed);
-    let Some(list) = LIST.as_ref() else {
-        return 1;
-    };
-    let entries = list.entries.lock();
-    if set_of(guest) == 0 {
-        let is_free = |set: &u32| entries.iter().all(|entry| set_of(&entry.guest) != *set);
-        // With more guests than CPUs, any even distribution will do.
-        let free = (1..=sys::task::cpus()).find(is_free);
-        guest
-            .cpu_set
-            .store(free.unwrap_or(entries.len() as u32), Relaxed);
-    }
-    set_of(guest)
-}
-
 /// Returns all guests.
 pub(crate) fn all() -> Result<KVec<Arc<Guest>>> {
     let list = LIST.as_ref().ok_or(ENODEV)?;
@@ -235,18 +217,28 @@ pub(crate) fn count() -> usize {
     LIST.as_ref().map_or(0, |list| list.count.load(Relaxed))
 }
 
-/// Returns the number of guests that have arrived, and the number of runnable tasks of all guests.
-pub(crate) fn present() -> (usize, u32) {
-    let Some(list) = LIST.as_ref() else {
-        return (0, 0);
-    };
-    let entries = list.entries.lock();
-    let running = entries
-        .iter()
-        .map(|entry| sys::task::running_threads(entry.guest.task()))
-        .sum();
-    let arrived = entries.iter().filter(|entry| entry.guest.has_arrived());
-    (arrived.count(), running)
+/// The guests at one moment.
+#[derive(Default)]
+pub(crate) struct Census {
+    /// The number of guests that have arrived.
+    pub(crate) arrived: usize,
+    /// The number of runnable tasks of all guests.
+    pub(crate) running: u32,
+    /// Those of them that count as load. The others wait for a CPU of their own guest.
+    pub(crate) usable: u32,
+}
+
+/// Counts the guests.
+pub(crate) fn census() -> Census {
+    let mut census = Census::default();
+    let entries = LIST.as_ref().map(|list| list.entries.lock());
+    for GuestEntry { guest, .. } in entries.iter().flat_map(|entries| entries.iter()) {
+        let running = sys::task::running_threads(guest.task());
+        census.arrived += usize::from(guest.has_arrived());
+        census.running += running;
+        census.usable += guest.usable(running);
+    }
+    census
 }
 
 /// Returns the guest from `home` with this token.

@@ -205,6 +205,16 @@ impl GuestThreads {
         entries.iter().find(|entry| entry.id == id)?.task.clone()
     }
 
+    /// Returns all tasks in the table.
+    pub(super) fn tasks(&self) -> Result<KVec<ARef<Task>>> {
+        let entries = self.entries.lock();
+        let mut tasks = KVec::with_capacity(entries.len(), GFP_KERNEL)?;
+        for task in entries.iter().filter_map(|entry| entry.task.clone()) {
+            tasks.push(task, GFP_KERNEL)?;
+        }
+        Ok(tasks)
+    }
+
     /// Removes the entries without a task, once all threads have arrived. Those threads connected,
     /// but then exited at home.
     pub(crate) fn complete(&self) {

@@ -59,8 +59,9 @@ fn link_vfork_child(child: &Task, state: &TaskState, parent: &TaskState) {
 pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Result {
     let parent = creator.process();
     let rules = parent.rules().inherited();
-    let needs = parent.needs();
-    if rules.is_default() && needs == IsaNeeds::default() && !is_away && parent.family().is_none() {
+    let (needs, commit_limit) = (parent.needs(), parent.commit_limit());
+    let is_default = rules.is_default() && needs == IsaNeeds::default() && commit_limit == 0;
+    if is_default && !is_away && parent.family().is_none() {
         return Ok(());
     }
     let state = find_or_make(child)?;
@@ -70,6 +71,8 @@ pub(super) fn inherit(child: &Task, creator: &TaskState, is_away: bool) -> Resul
             .set_rules(|current| core::mem::replace(current, rules)),
     );
     state.process().set_needs(needs);
+    state.process().raise_commit_limit(commit_limit);
+    state.thread().inherit_affinity(creator.thread());
     let mm = AddressSpace::of(child).ok_or(ESRCH)?;
     if is_away {
         deputy::table::add_child(&mm, child, state.process())?;

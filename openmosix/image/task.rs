@@ -87,7 +87,12 @@ impl TaskImage {
     }
 
     /// Sends the record to a target, with the clocks and limits that home owns.
-    pub(super) fn send_from_home(mut self, stream: &Stream, ahead: ClockOffsets) -> Result {
+    pub(super) fn send_from_home(
+        mut self,
+        stream: &Stream,
+        ahead: ClockOffsets,
+        cpus: u32,
+    ) -> Result {
         let (stack_soft, stack_hard) = sys::task::stack_limit();
         // The process may have a time namespace of its own.
         let (monotonic, boottime) = sys::checkpoint::time_offsets();
@@ -97,7 +102,7 @@ impl TaskImage {
         self.0.stack_soft = stack_soft;
         self.0.stack_hard = stack_hard;
         (self.0.space, self.0.space_pages) = (sys::task::space_limit(), sys::task::space_pages());
-        self.0.cpus = sys::task::cpus();
+        self.0.cpus = cpus;
         self.0.flags.set(TaskFlag::Seccomp, sys::seccomp::is_used());
         stream.send(0, &Message { state: self.0 })
     }
@@ -132,7 +137,7 @@ impl TaskImage {
         self.0.realtime_ahead
     }
 
-    /// Returns the number of CPUs of the home node.
+    /// Returns the number of CPUs that the program may know of.
     pub(crate) fn cpus(&self) -> u32 {
         self.0.cpus
     }
@@ -143,12 +148,12 @@ impl TaskImage {
     pub(crate) fn install_space(&self) -> Result<i64> {
         let extra_pages = sys::task::space_pages().wrapping_sub(self.0.space_pages) as i64;
         sys::task::set_space_limit(self.0.space, extra_pages);
-        self.install_own().map(|()| extra_pages)
+        self.install_own(self.0.cpus).map(|()| extra_pages)
     }
 
-    /// Installs the per-thread state of the current guest thread.
-    pub(crate) fn install_own(&self) -> Result {
-        sys::task::set_cpus(self.0.cpus);
+    /// Installs the per-thread state of the current guest thread, whose program knows of `cpus`.
+    pub(crate) fn install_own(&self, cpus: u32) -> Result {
+        sys::task::set_cpus(cpus);
         self.install_personality();
         self.install_registrations()
     }

@@ -253,6 +253,7 @@ pub(super) fn connect_to_deputy(
                     isa,
                     clock,
                     delay_ns: 0,
+                    commit_limit: sys::room::commit_limit(),
                 },
             )?;
             thread

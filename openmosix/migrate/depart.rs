@@ -99,7 +99,7 @@ impl Transfer {
         let family = group
             .family()
             .map_or(Token::default(), |family| family.token());
-        image::send_head(&target, &parts, claim, family)?;
+        image::send_head(&target, &parts, claim, family, group.process().cpus())?;
         Ok(Self {
             target,
             streams,

@@ -40,6 +40,7 @@ use crate::{
             MigrationGroup,
             RecallRole, //
         },
+        log,
         record::{
             Stage,
             Timer, //
@@ -108,7 +109,8 @@ pub(super) fn run(
     }
     let end = match place {
         NewPlace::Unchanged => {
-            return resume_guest(state.process(), deputy, &stopped).map(|()| None)
+            die_if_too_large(state.process(), &stopped);
+            return resume_guest(state.process(), deputy, &stopped).map(|()| None);
         }
         // The guest cannot continue on its stale copy of the memory.
         NewPlace::Home => DeputyEnd::Returned(stopped.image.map_err(|_| ENOMEM)?),
@@ -124,6 +126,19 @@ pub(super) fn run(
     let _ = deputy.stream().send(0, &Commit {});
     deputy.dismiss();
     Ok(Some(end))
+}
+
+/// Carries out a fatal signal whose core dump needs a return, if the process cannot return.
+#[inline(never)]
+fn die_if_too_large(process: &Process, stopped: &QuiescedThread) {
+    let too_large = process.too_large_for_home();
+    if let Some(bytes) = too_large.filter(|_| stopped.die_without_core()) {
+        let cause = fmt!(
+            "no core dump, because its {} MiB do not fit at home",
+            bytes >> 20
+        );
+        log::kill_current(cause);
+    }
 }
 
 /// Lets the guest continue as if it had never been stopped.

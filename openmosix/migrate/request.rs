@@ -39,6 +39,9 @@ use kernel::{
 /// Submits a request. May sleep, but waits for a target only if the process itself asks.
 pub(crate) fn submit(state: &Arc<TaskState>, request: MigrationRequest) {
     let process = state.process();
+    if request.to == Destination::Home && !request.at_exec && !fits_home(state) {
+        return process.refuse_request(request.to, MigrationError::NoMemory);
+    }
     let is_own = process.is_leader();
     let target = request.to.node().filter(|_| !request.at_exec);
     if is_own {
@@ -59,6 +62,16 @@ pub(crate) fn submit(state: &Arc<TaskState>, request: MigrationRequest) {
         // timeout, the process continues until the worker has finished.
         let _ = process.await_reservation();
     }
+}
+
+/// Returns whether the process could return home with the memory that it has now.
+fn fits_home(state: &TaskState) -> bool {
+    let process = state.process();
+    if let (false, Role::Deputy(deputy)) = (process.fits_home(), state.role()) {
+        // The process may have shrunk since the last poll. Without an answer, that poll counts.
+        let _ = deputy.resident(process);
+    }
+    process.fits_home()
 }
 
 /// Starts a worker that contacts the target of the next request.

@@ -14,7 +14,8 @@ use crate::{
         decision::{
             Candidate,
             Decision,
-            ProcessView, //
+            ProcessView,
+            Why, //
         },
         programs::ProgramHistory,
         rules::{
@@ -45,7 +46,8 @@ use crate::{
             Seen,
             Uses, //
         },
-        task, //
+        task,
+        workqueue, //
     },
     task_state::{
         find_or_make,
@@ -69,6 +71,8 @@ const EXPECTED_US: u64 = 1_000_000;
 struct Looked {
     state: Arc<TaskState>,
     snapshot: Snapshot,
+    /// The other members of its family whose node has evicted them.
+    evicted: KVec<Arc<TaskState>>,
 }
 
 /// How it stands with this node.
@@ -105,7 +109,9 @@ impl Moment {
     /// A process as the balancer is to see it.
     fn view<'a>(&self, snapshot: &'a Snapshot) -> ProcessView<'a> {
         let mut process = snapshot.process(self.home);
-        if snapshot.is_exempt(&self.settings) {
+        // An affinity is lost in a migration, but that is better than the OOM killer.
+        let is_bound = snapshot.bound && snapshot.pushed != Some(Why::Oom);
+        if snapshot.is_excluded(&self.settings) || is_bound {
             // If it cannot stay where it is, it comes home.
             process.rules.mask = Some(Mask {
                 policy: MaskPolicy::Allow,
@@ -122,7 +128,7 @@ impl Moment {
         if snapshot.unavailable {
             return false;
         }
-        if snapshot.is_exempt(&self.settings) {
+        if snapshot.is_exempt(&self.settings) && !snapshot.has_reserved() {
             return told;
         }
         told || self.short || snapshot.is_busy()
@@ -150,6 +156,9 @@ pub(super) fn decide_all() -> Result {
             let goes_with = |first: &&usize| looked[**first].snapshot.goes_with(&one.snapshot);
             if let Some(&first) = families.iter().find(goes_with) {
                 looked[first].snapshot.add(&one.snapshot);
+                if one.snapshot.pushed.is_some() {
+                    looked[first].evicted.push(one.state, GFP_KERNEL)?;
+                }
                 continue;
             }
             families.push(looked.len(), GFP_KERNEL)?;
@@ -175,7 +184,11 @@ fn look(seen: &Seen, moment: &Moment) -> Option<Looked> {
         return None;
     }
     snapshot.find_companions(process);
-    Some(Looked { state, snapshot })
+    Some(Looked {
+        state,
+        snapshot,
+        evicted: KVec::new(),
+    })
 }
 
 fn decide(moment: &Moment, looked: &[Looked]) -> Result {
@@ -190,7 +203,12 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
         balancer.choose(now_ms, &mut candidates);
         for candidate in &candidates {
             let process = &candidate.process;
-            let plan = |to| PlannedMove::new(process.at, to, balancer.offer(now_ms, process, to));
+            let ordered = candidate.decision.is_forced();
+            let offer = |to| Offer {
+                ordered,
+                ..balancer.offer(now_ms, process, to)
+            };
+            let plan = |to| PlannedMove::new(process.at, to, offer(to));
             let order = candidate.decision.to.map(plan);
             // There is room for all.
             let _ = sent.push_within_capacity(order);
@@ -202,8 +220,23 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
         if let Some(target) = target {
             request::reserve(&looked.state, target);
         }
+        // A stopped process has not heard of its eviction.
+        let is_stuck = looked.snapshot.stays && candidate.decision.why == Why::Nowhere;
+        if sent.is_none() && (is_stuck || looked.snapshot.pushed.is_some()) {
+            refuse_eviction(&looked.state);
+            looked.evicted.iter().for_each(|it| refuse_eviction(it));
+        }
     }
     Ok(())
+}
+
+/// Tells the node of a guest that the guest stays. A worker does so, because a stream may be slow.
+fn refuse_eviction(state: &TaskState) {
+    if let Role::Deputy(deputy) = state.role() {
+        let pages = deputy.pages().clone();
+        // The next period repeats it.
+        let _ = workqueue::spawn(move || _ = pages.refuse_eviction());
+    }
 }
 
 /// Decides for a process now, on a request through `/proc/PID/goto`.
@@ -250,7 +283,7 @@ fn order(
 /// Places the program that the current task has just executed. `state` is the task's, if it has one.
 pub(crate) fn at_exec(state: Option<&TaskState>) {
     let policy = cluster::settings().policy;
-    if policy == BalancePolicy::Off {
+    if state.is_some_and(|it| it.process().start_with_job()) || policy == BalancePolicy::Off {
         return;
     }
     let task = task::current();

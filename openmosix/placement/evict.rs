@@ -5,13 +5,15 @@
 use crate::{
     balance::{
         decision::Why,
-        usher, //
+        usher::GuestLoad, //
     },
     cluster::with,
     guest::{
         self,
+        eviction,
         Guest, //
     },
+    room,
     sys::{
         machine::now_ms,
         trace,
@@ -24,14 +26,14 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::Arc, //
+    sync::{
+        atomic::Relaxed,
+        Arc, //
+    },
 };
 
 /// Milliseconds after which a home is told again.
 const AGAIN_MS: u64 = 4_000;
-
-/// Milliseconds after which a guest that was asked to leave counts as one that is kept.
-const KEPT_MS: u64 = 3 * AGAIN_MS;
 
 /// Has those guests leave that cannot stay: because memory runs out, because of a limit, or all of them.
 pub(crate) fn evict() {
@@ -42,20 +44,19 @@ pub(crate) fn evict() {
     let now_ms = now_ms();
     let mut seen = KVec::new();
     for guest in &guests {
-        let known = usher::GuestLoad {
-            pid: u32::try_from(guest.task().pid()).unwrap_or(0),
-            settled_ms: now_ms.saturating_sub(guest.since_ms()),
-            resident: guest.resident(),
-            pushed: guest.eviction_reason(),
-            kept: guest.eviction_age_ms(now_ms) >= KEPT_MS,
-        };
-        if seen.push(known, GFP_KERNEL).is_err() {
+        if seen.push(guest.load(now_ms), GFP_KERNEL).is_err() {
             return;
         }
     }
-    if with(|balancer| balancer.evict(&mut seen)).is_none() {
+    let is_starved = eviction::is_starved(now_ms) || room::in_slice() == 0;
+    let decided = with(|balancer| {
+        balancer.own.is_starved = is_starved;
+        balancer.evict(&mut seen);
+    });
+    if decided.is_none() {
         return;
     }
+    eviction::HAS_PROSPECT.store(!seen.iter().all(GuestLoad::is_stuck), Relaxed);
     for (guest, seen) in guests.iter().zip(&seen) {
         if guest.update_eviction(seen.pushed, now_ms, AGAIN_MS) {
             if let Some(why) = seen.pushed {
@@ -66,22 +67,26 @@ pub(crate) fn evict() {
                     trace::GuestEvent::Pushed,
                     why.name(),
                 );
-                tell(guest.clone(), why);
+                tell(guest.clone(), why, seen.resident);
             }
         }
     }
 }
 
 /// Tells a guest's home. It has a work item of its own, because a stream may be slow.
-fn tell(guest: Arc<Guest>, why: Why) {
+fn tell(guest: Arc<Guest>, why: Why, needed: u64) {
     let reason = match why {
         Why::Memory => Reason::Memory,
+        Why::Oom => Reason::Oom,
         Why::Limit => Reason::Limit,
         _ => Reason::Expel,
     };
     let work = move || {
         // If it cannot be said, the guest will soon be gone anyway.
-        let _ = guest.send_home(&Evict { why: reason.into() });
+        let _ = guest.send_home(&Evict {
+            why: reason.into(),
+            needed,
+        });
     };
     // Without memory for the work it is said the next time.
     let _ = workqueue::spawn(work);

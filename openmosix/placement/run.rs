@@ -13,7 +13,7 @@ use crate::{
         self,
         stats::Working, //
     },
-    deputy, link,
+    deputy, guest, link, room,
     sys::{
         machine::now_ms,
         workqueue, //
@@ -109,6 +109,7 @@ impl WorkItem<DECIDE> for Loop {
         let _working = Working::begin();
         // Without memory nothing moves in this period.
         let _ = decide::decide_all();
+        let _ = guest::binding::review();
     }
 }
 
@@ -116,6 +117,8 @@ impl WorkItem<DECIDE> for Loop {
 fn tick(now_ms: u64) {
     // Processors may have come or gone.
     let _ = cluster::set(|_| Ok(()));
+    let quota = room::guest_quota();
+    cluster::with(|balancer| balancer.own.quota = quota);
     if cfg!(CONFIG_OPENMOSIX_BALANCE) {
         let hosts = deputy::table::nodes().unwrap_or_default();
         cluster::gossip::tick(now_ms, &hosts);

@@ -24,12 +24,12 @@ pub(super) fn rivals() -> u32 {
 
 /// Takes a sample.
 pub(super) fn take() -> Sample {
-    let (present, running) = guest::table::present();
+    let guests = guest::table::census();
     let all = runnable();
     Sample {
-        local: all.saturating_sub(running),
-        guests: running.min(all),
-        present: u16::try_from(present).unwrap_or(u16::MAX),
+        local: all.saturating_sub(guests.running),
+        guests: guests.usable.min(all),
+        present: u16::try_from(guests.arrived).unwrap_or(u16::MAX),
         memory: cluster::memory(),
     }
 }

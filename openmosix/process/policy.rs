@@ -7,6 +7,7 @@ pub(crate) mod cooldown;
 mod exec;
 mod gain;
 pub(crate) mod history;
+mod memory;
 pub(crate) mod placing;
 pub(crate) mod rules;
 pub(crate) mod usage;

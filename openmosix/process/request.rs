@@ -100,9 +100,10 @@ impl Process {
         self.kick();
     }
 
-    /// Requests the return of a process whose home is this node, unless it is already returning.
+    /// Requests the return of a process whose home is this node, unless it is already returning,
+    /// or does not fit.
     pub(crate) fn request_return(&self) {
-        if self.destination() != Some(Destination::Home) {
+        if self.destination() != Some(Destination::Home) && self.fits_home() {
             self.request(MigrationRequest::HOME);
         }
     }
@@ -192,6 +193,14 @@ impl Process {
         if has_next {
             self.kick();
         }
+    }
+
+    /// Records that a request has failed before it was queued.
+    pub(crate) fn refuse_request(&self, to: Destination, error: MigrationError) {
+        let leader = self.leader();
+        let mut inner = self.inner.lock();
+        let timer = inner.start_timer(to);
+        inner.conclude(&leader, timer.failed(error));
     }
 
     /// Waits until no worker is contacting a target for this process. A target takes a second

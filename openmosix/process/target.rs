@@ -113,6 +113,7 @@ impl Target {
             stream.send(0, &message)?;
             let ready = await_ready(&stream)?;
             clocks.check(&asked_at, &ready)?;
+            process.raise_commit_limit(ready.commit_limit);
             let threads = join_threads(process, &stream, message.token, message.id)?;
             Ok(Self {
                 node: to,
@@ -221,6 +222,7 @@ impl Target {
         let ready = await_ready(&self.stream)?;
         self.clocks.check(&self.asked_at, &ready)?;
         process.enter_isa(self.node, &ready.isa.into())?;
+        process.raise_commit_limit(ready.commit_limit);
         let pages = self.early_page_stream();
         pages.recv_message(Deadline::ms(limits::ANSWER_MS), |_: Done| Ok(()))?;
         Ok(pages)
@@ -337,7 +339,7 @@ fn describe(
         isa: (*cluster::isa::own()).into(),
         required: process.needs().required(cluster::isa::own()).0,
         home: cluster::id_self().ok_or(MigrationError::Disabled)?.get(),
-        flags: prepare::PrepareFlag::Ordered.only_if(offer.is_none()),
+        flags: prepare::PrepareFlag::Ordered.only_if(offer.is_none_or(|it| it.ordered)),
         pid: u32::try_from(leader.tgid()).unwrap_or(0),
         epoch: stream.epoch(),
         resident,

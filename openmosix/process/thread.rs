@@ -6,6 +6,7 @@
 //! Documentation/openmosix/internals/locking.rst.
 
 use super::{
+    affinity::CpuMask,
     restart::Unfinished,
     Process, //
 };
@@ -32,6 +33,9 @@ pub(crate) struct ThreadState {
     /// The thread's latest `vfork()` child that was created away from home: see [`super::vfork`].
     #[pin]
     pub(super) vfork_child: SpinLock<Option<Arc<Process>>>,
+    /// The mask that the thread has set: see [`super::affinity`].
+    #[pin]
+    pub(super) affinity: SpinLock<Option<Arc<CpuMask>>>,
 }
 
 impl ThreadState {
@@ -43,6 +47,7 @@ impl ThreadState {
                 requeues: Atomic::new(false),
                 cpu_debt_ns: Atomic::new(0),
                 vfork_child <- new_spinlock!(None, "ThreadState::vfork_child"),
+                affinity <- new_spinlock!(None, "ThreadState::affinity"),
             }),
             GFP_KERNEL,
         )

@@ -16,6 +16,7 @@
 //! | `migfilter` | 1: `mignodes` counts                                                |
 //! | `mignodes`  | a set of nodes                                                      |
 //! | `migpolicy` | 0: it may go to all nodes but these; 1: to these only               |
+//! | `resources` | the CPUs and bytes of its job, and the node that reserves them      |
 
 use super::{
     rules,

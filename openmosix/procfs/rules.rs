@@ -1,18 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! `/proc/PID/{lock,migfilter,mignodes,migpolicy}`: where a process may go, by the will of its owner.
+//! `/proc/PID/{lock,migfilter,mignodes,migpolicy,resources}`: the placement rules of a process.
 
 use super::switches::switch;
 use crate::{
     balance::{
+        allocation::{
+            Resources,
+            MAX_CPUS, //
+        },
         mask,
         rules::MaskPolicy, //
     },
     process::{
+        job::Job,
         policy::rules::Rules,
         Process, //
     },
+    wire::id::NodeId, //
 };
+use core::str::FromStr;
 use kernel::{
     bindings,
     fmt,
@@ -40,6 +47,25 @@ fn nodes(text: &str) -> Result<Option<Arc<KVVec<u64>>>> {
     Ok(Some(Arc::new(nodes, GFP_KERNEL)?))
 }
 
+/// Parses `CPUS BYTES [NODE]`, and creates the job unless all are 0.
+fn job(text: &str) -> Result<Option<Arc<Job>>> {
+    fn number<T: FromStr>(word: Option<&str>) -> Result<T> {
+        word.and_then(|it| it.parse().ok()).ok_or(EINVAL)
+    }
+
+    let mut words = text.split_ascii_whitespace();
+    let resources = Resources {
+        cpus: number(words.next())?,
+        bytes: number(words.next())?,
+    };
+    let node = NodeId::new(number(words.next().or(Some("0")))?);
+    if words.next().is_some() || resources.cpus > MAX_CPUS {
+        return Err(EINVAL);
+    }
+    let is_declared = resources != Resources::default() || node.is_some();
+    is_declared.then(|| Job::new(resources, node)).transpose()
+}
+
 /// Takes what was written to one of the files.
 pub(super) fn write(process: &Process, what: u32, text: &str) -> Result {
     match what {
@@ -62,6 +88,7 @@ pub(super) fn write(process: &Process, what: u32, text: &str) -> Result {
             };
             process.set_rules(|rules| rules.policy = policy);
         }
+        bindings::openmosix_file_OPENMOSIX_FILE_RESOURCES => process.set_job(job(text)?),
         _ => return Err(EINVAL),
     }
     Ok(())
@@ -81,6 +108,11 @@ pub(super) fn show(rules: &Rules, what: u32, to: &SeqFile) -> Result {
         }
         bindings::openmosix_file_OPENMOSIX_FILE_MIGPOLICY => {
             seq_print!(to, "{}\n", u8::from(rules.policy == MaskPolicy::Allow));
+        }
+        bindings::openmosix_file_OPENMOSIX_FILE_RESOURCES => {
+            let Resources { cpus, bytes } = rules.resources();
+            let node = rules.reserved().map_or(0, NodeId::get);
+            seq_print!(to, "{cpus} {bytes} {node}\n");
         }
         _ => return Err(EINVAL),
     }

@@ -79,6 +79,9 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
     let Some(account) = account else {
         return;
     };
+    if let Some(bytes) = process.and_then(Process::too_large_for_home) {
+        seq_print!(to, "too_large_for_home: {}\n", bytes);
+    }
     if let Some(share) = process.and_then(Process::share) {
         seq_print!(to, "wants: {}.{:02}\n", share / 100, share % 100);
     }

@@ -11,11 +11,14 @@
 //! the kernel or a simulator, tells it the time, in milliseconds of a clock that never goes back.
 
 pub mod admission;
+pub mod allocation;
 pub mod at_exec;
+pub mod binding;
 pub mod choice;
 pub mod cost;
 pub mod decision;
 pub mod delay;
+mod forced;
 pub mod gain;
 pub mod gossip;
 pub mod in_flight;
@@ -26,6 +29,7 @@ pub mod mask;
 pub mod membership;
 mod offers;
 pub mod programs;
+pub mod quota;
 pub mod random;
 pub mod rules;
 pub mod start;

@@ -23,6 +23,7 @@ pub mod class;
 pub mod clone;
 pub mod command;
 pub mod execute;
+pub mod fill;
 pub mod filter;
 pub mod layout;
 pub mod marshal;

@@ -385,6 +385,12 @@ impl AddressSpace {
         unsafe { bindings::openmosix_needed(self.0.as_ptr()) as u64 }
     }
 
+    /// Estimates [`Self::needed`] for a guest, without taking a lock.
+    pub(crate) fn dirty(&self) -> u64 {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::openmosix_dirty_bytes(self.0.as_ptr()) }
+    }
+
     /// Returns the peak RSS in bytes.
     pub(crate) fn peak(&self) -> u64 {
         // SAFETY: By the type invariant.

@@ -186,6 +186,11 @@ pub(crate) fn is_unmapped(info: &[u8; INFO]) -> bool {
     raw.si_signo == bindings::SIGSEGV as c_int && raw.si_code == bindings::SEGV_MAPERR as c_int
 }
 
+/// Returns the number of a signal.
+pub(crate) fn number(info: &[u8; INFO]) -> u32 {
+    raw_info(info).__bindgen_anon_1.si_signo as u32
+}
+
 /// Forces a signal on the current task, as a synchronous fault would.
 pub(crate) fn force(info: &[u8; INFO]) {
     let mut raw = raw_info(info);
@@ -228,6 +233,10 @@ safe_calls! {
 
     /// Returns whether a pending signal would dump core, which requires the registers.
     dumps_core = openmosix_dumps_core() -> bool;
+
+    /// Ends the current process with `signal`, or for 0 with a pending one that would dump core,
+    /// but dumps none. Returns false if there is no such signal.
+    die_without_core = openmosix_die_without_core(signal: u32) -> bool;
 
     /// Returns the signal mask, ignoring the temporary mask of a system call.
     blocked = openmosix_blocked() -> u64;

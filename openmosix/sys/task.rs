@@ -69,11 +69,8 @@ safe_calls! {
     /// Returns the number of CPUs that programs see on this node.
     cpus = openmosix_cpus() -> u32;
 
-    /// Limits the CPU numbers reported to the current guest to the `cpus` of its home node.
+    /// Limits the CPU numbers reported to the current guest to the `cpus` that it knows of.
     set_cpus = openmosix_set_cpus(cpus: u32);
-
-    /// Binds the current thread of a guest to a set with as many CPUs as its home has.
-    confine = openmosix_confine(set: u32);
 
     /// Shows the current deputy as sleeping, or as running, outside its system calls.
     set_asleep = openmosix_set_asleep(asleep: bool);
@@ -102,6 +99,17 @@ pub(crate) fn clear_robust_list() {
     unsafe {
         (*Task::current_raw()).futex.robust_list = core::ptr::null_mut();
     }
+}
+
+/// Runs `exec` without the robust futex list of the current task, and restores it after a failure.
+pub(crate) fn exec_without_robust_list(exec: impl FnOnce() -> i64) -> i64 {
+    let before = registrations();
+    clear_robust_list();
+    let result = exec();
+    if result != 0 {
+        set_registrations(&before);
+    }
+    result
 }
 
 /// Returns a reference to the current task.

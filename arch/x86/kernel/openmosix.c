@@ -6,7 +6,6 @@
  * the values that a tracer writes.
  */
 #include <linux/compat.h>
-#include <linux/completion.h>
 #include <linux/entry-common.h>
 #include <linux/nospec.h>
 #include <linux/openmosix/cpu.h>
@@ -19,14 +18,16 @@
 #include <linux/sched/signal.h>
 #include <linux/sched/task_stack.h>
 #include <linux/unaligned.h>
-#include <linux/workqueue.h>
 
 #include <asm/desc.h>
 #include <asm/elf.h>
 #include <asm/fpu/api.h>
 #include <asm/fpu/regset.h>
+#include <asm/fpu/sched.h>
 #include <asm/fpu/signal.h>
 #include <asm/fpu/xstate.h>
+#include <asm/fsgsbase.h>
+#include <asm/gsseg.h>
 #include <asm/hw_breakpoint.h>
 #include <asm/mmu_context.h>
 #include <asm/pkru.h>
@@ -118,55 +119,86 @@ bool openmosix_user_bases(const void *gp)
 	return regs.fs_base < TASK_SIZE_MAX && regs.gs_base < TASK_SIZE_MAX;
 }
 
-/* A regset can be written only while the target task sleeps, so a worker does the write. */
-struct cpu_install {
-	struct work_struct work;
-	struct completion done;
-	struct task_struct *task;
-	const struct user_regset *general;
-	const void *gp;
-	const void *xstate;
-	int ret;
-};
+/* The flags that a program can change. */
+#define USER_FLAGS	(X86_EFLAGS_CF | X86_EFLAGS_PF | X86_EFLAGS_AF | X86_EFLAGS_ZF | \
+			 X86_EFLAGS_SF | X86_EFLAGS_TF | X86_EFLAGS_DF | X86_EFLAGS_OF | \
+			 X86_EFLAGS_NT | X86_EFLAGS_RF | X86_EFLAGS_AC | X86_EFLAGS_ID)
 
-/*
- * Write the extended state of a sleeping task. A kernel thread cannot use the regset for this: with
- * CONFIG_X86_DEBUG_FPU, the regset looks up the caller's FPU state, which a kernel thread lacks.
- */
-static int set_extended(struct task_struct *task, const void *xstate)
+/* The registers from R15 to ORIG_RAX have the same layout in both structures. */
+static_assert(offsetof(struct pt_regs, ip) == offsetof(struct user_regs_struct, ip));
+
+static bool is_user_selector(u16 selector)
 {
-	const struct fxregs_state *legacy = xstate;
-	struct fpu *fpu = x86_task_fpu(task);
-
-	/* Make the task reload its registers from memory. */
-	__fpu_invalidate_fpregs_state(fpu);
-	if (cpu_feature_enabled(X86_FEATURE_XSAVE))
-		return copy_uabi_from_kernel_to_xstate(fpu->fpstate, xstate, &task->thread.pkru);
-	if (get_unaligned(&legacy->mxcsr) & ~mxcsr_feature_mask)
-		return -EINVAL;
-	memcpy(&fpu->fpstate->regs.fxsave, xstate, sizeof(*legacy));
-	return 0;
+	return (selector & SEGMENT_RPL_MASK) == USER_RPL;
 }
 
-static void cpu_install(struct work_struct *work)
+static bool is_data_selector(u16 selector)
 {
-	struct cpu_install *job = container_of(work, struct cpu_install, work);
-
-	while (!wait_task_inactive(job->task, TASK_UNINTERRUPTIBLE))
-		cond_resched();
-	job->ret = job->general->set(job->task, job->general, 0, OPENMOSIX_GP_LEN, job->gp, NULL);
-	if (!job->ret)
-		job->ret = set_extended(job->task, job->xstate);
-	complete(&job->done);
+	return !selector || is_user_selector(selector);
 }
 
-/* A program can change EFLAGS.ID, but the regset, being meant for tracers, cannot. */
-static void set_id_flag(struct pt_regs *regs, const void *gp)
+/* The regset cannot do this: it writes only the registers of a task that sleeps. */
+static int set_general(const void *gp)
 {
+	struct pt_regs *regs = task_pt_regs(current);
 	struct user_regs_struct from;
 
 	memcpy(&from, gp, sizeof(from));
-	regs->flags = (regs->flags & ~X86_EFLAGS_ID) | (from.flags & X86_EFLAGS_ID);
+	if (!is_user_selector(from.cs) || !is_user_selector(from.ss) ||
+	    !is_data_selector(from.ds) || !is_data_selector(from.es) ||
+	    !is_data_selector(from.fs) || !is_data_selector(from.gs) || !openmosix_user_bases(gp))
+		return -EIO;
+	memcpy(regs, &from, offsetof(struct pt_regs, ip));
+	regs->ip = from.ip;
+	regs->sp = from.sp;
+	regs->cs = from.cs;
+	regs->ss = from.ss;
+	if (from.flags & X86_EFLAGS_TF)
+		clear_thread_flag(TIF_FORCED_TF);
+	else if (test_thread_flag(TIF_FORCED_TF))
+		from.flags |= X86_EFLAGS_TF;
+	regs->flags = (regs->flags & ~USER_FLAGS) | (from.flags & USER_FLAGS);
+
+	/* A selector without a descriptor is loaded as 0, as in a context switch. */
+	guard(preempt)();
+	loadsegment(ds, (u16)from.ds);
+	loadsegment(es, (u16)from.es);
+	loadsegment(fs, (u16)from.fs);
+	load_gs_index((u16)from.gs);
+	x86_fsbase_write_cpu(from.fs_base);
+	x86_gsbase_write_cpu_inactive(from.gs_base);
+	current->thread.fsbase = from.fs_base;
+	current->thread.gsbase = from.gs_base;
+	return 0;
+}
+
+static int set_extended(const void *xstate)
+{
+	const struct fxregs_state *legacy = xstate;
+	struct fpu *fpu = x86_task_fpu(current);
+	u32 pkru;
+	int ret;
+
+	/* From here on, the task loads its registers from memory when it enters user mode. */
+	fpregs_lock();
+	if (!test_thread_flag(TIF_NEED_FPU_LOAD)) {
+		save_fpregs_to_fpstate(fpu);
+		set_thread_flag(TIF_NEED_FPU_LOAD);
+	}
+	__fpu_invalidate_fpregs_state(fpu);
+	__cpu_invalidate_fpregs_state();
+	fpregs_unlock();
+
+	if (!cpu_feature_enabled(X86_FEATURE_XSAVE)) {
+		if (get_unaligned(&legacy->mxcsr) & ~mxcsr_feature_mask)
+			return -EINVAL;
+		memcpy(&fpu->fpstate->regs.fxsave, xstate, sizeof(*legacy));
+		return 0;
+	}
+	ret = copy_uabi_from_kernel_to_xstate(fpu->fpstate, xstate, &pkru);
+	if (!ret)
+		write_pkru(pkru);
+	return ret;
 }
 
 /**
@@ -175,30 +207,14 @@ static void set_id_flag(struct pt_regs *regs, const void *gp)
  * @xstate: @len bytes
  * @len: openmosix_xstate_size()
  *
- * A worker writes the registers while the task sleeps.
- *
  * Context: process context, on the return to user mode.
  * Return: 0, or -errno if a value is invalid for user space.
  */
 int openmosix_cpu_set(const void *gp, const void *xstate, size_t len)
 {
-	struct cpu_install job = {
-		.task = current,
-		.general = regset(NT_PRSTATUS),
-		.gp = gp,
-		.xstate = xstate,
-	};
-
-	if (!job.general || len != openmosix_xstate_size())
+	if (len != openmosix_xstate_size())
 		return -EINVAL;
-	init_completion(&job.done);
-	INIT_WORK_ONSTACK(&job.work, cpu_install);
-	queue_work(system_dfl_wq, &job.work);
-	wait_for_completion(&job.done);
-	destroy_work_on_stack(&job.work);
-	if (!job.ret)
-		set_id_flag(task_pt_regs(current), gp);
-	return job.ret;
+	return set_general(gp) ?: set_extended(xstate);
 }
 
 /**

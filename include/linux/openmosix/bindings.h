@@ -53,6 +53,7 @@
 #include <linux/openmosix/guest.h>
 #include <linux/openmosix/home_file.h>
 #include <linux/openmosix/hooks/mm.h>
+#include <linux/openmosix/hooks/resources.h>
 #include <linux/openmosix/kick.h>
 #include <linux/openmosix/landlock.h>
 #include <linux/openmosix/names.h>
@@ -60,6 +61,7 @@
 #include <linux/openmosix/pages.h>
 #include <linux/openmosix/proc.h>
 #include <linux/openmosix/recorder.h>
+#include <linux/openmosix/room.h>
 #include <linux/openmosix/seccomp.h>
 #include <linux/openmosix/shared.h>
 #include <linux/openmosix/signal.h>

@@ -27,7 +27,6 @@ void openmosix_close_window(unsigned long addr, unsigned long len);
 /* kernel/openmosix/ids.c */
 struct nsproxy *openmosix_new_ids(void);
 void openmosix_put_ids(struct nsproxy *ids);
-u64 openmosix_slice_number(const char *name);
 int openmosix_start_guest(struct nsproxy *ids, pid_t id, int (*fn)(void *), void *arg);
 int openmosix_start_thread(pid_t id, int (*fn)(void *), void *arg);
 bool openmosix_child_inherits_all(bool memory);

@@ -28,6 +28,7 @@ struct openmosix_signal {
 /* kernel/openmosix/signal.c */
 void openmosix_kill(struct task_struct *task);
 void openmosix_consume_kill(void);
+bool openmosix_die_without_core(u32 sig);
 void openmosix_fail_exit(u32 sig);
 bool openmosix_next_signal(struct openmosix_signal *out);
 void openmosix_unstop(struct task_struct *task);

@@ -28,9 +28,6 @@ struct openmosix_registrations {
 
 /* kernel/openmosix/task.c */
 u32 openmosix_task_stay(struct task_struct *task);
-u32 openmosix_cpus(void);
-void openmosix_set_cpus(u32 cpus);
-void openmosix_confine(u32 set);
 void openmosix_set_asleep(bool asleep);
 bool openmosix_is_asleep(void);
 bool openmosix_lost_fd(void);

@@ -34,7 +34,6 @@ use crate::{
             RpcChannels, //
         },
         shmem::FamilyMember,
-        slice,
         table,
         thread::GuestThread,
         Guest,
@@ -59,9 +58,11 @@ use crate::{
     process::{
         clock,
         group::rendezvous::Rendezvous,
+        job,
         target::Token,
         Process, //
     },
+    room,
     sys::{
         self,
         boost::PriorityBoost,
@@ -143,8 +144,9 @@ impl ReservedSlot {
         };
         let expected =
             table::ExpectedGuest::new(home, prepare.token).map_err(|_| prepare::Reason::Memory)?;
-        let memory = cluster::memory();
+        let (memory, limited) = (cluster::memory(), room::guest_memory());
         let accepted = cluster::with(|balancer| {
+            balancer.own.quota.memory = limited;
             balancer.own.see_memory(memory);
             balancer.accept(&offer)
         });
@@ -246,6 +248,9 @@ impl Drop for Arriving {
 /// Handles a peer's request to migrate a process to this node.
 pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) -> Result {
     let (stream, mut first) = Stream::accept(connection, Deadline::ms(PREPARE_MS))?;
+    if first.kind() == Kind::Allocate {
+        return job::serve_allocation(&stream, &first);
+    }
     for _ in 0..clock::MAX_SAMPLES {
         if first.kind() != Kind::ClockRequest {
             break;
@@ -282,6 +287,7 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
         isa: (*cluster::isa::own()).into(),
         clock: clock::now(),
         delay_ns: 0,
+        commit_limit: sys::room::commit_limit(),
     };
     if !is_start {
         stream.send(first.seq(), &ready)?;
@@ -329,9 +335,6 @@ fn check(prepare: &prepare::Prepare, from: NodeId) -> Result<(), prepare::Reason
     }
     if prepare.kernel != machine::kind() {
         return Err(prepare::Reason::Kernel);
-    }
-    if !prepare.flags.contains(prepare::PrepareFlag::Ordered) && !slice::takes_balanced_guests() {
-        return Err(prepare::Reason::Limit);
     }
     let required = FeatureSet(prepare.required);
     Ok(Isa::from(prepare.isa).check(required, cluster::isa::own())?)
@@ -536,6 +539,10 @@ impl ArrivedParts {
             Kind::Guards => image::guards::install(&frame)?,
             Kind::Pages | Kind::Zeros => {
                 fault_inject::hit(Point::ArriveCopy)?;
+                // Other programs may have taken the room since the admission.
+                if room::for_guest() == 0 {
+                    return Err(ENOMEM);
+                }
                 self.pages += image::memory::install(frame, &AddressSpace::current()?)?;
             }
             Kind::Cpu => self.cpu = Some(Registers::read(&frame)?),

@@ -59,7 +59,7 @@ fn become_thread(state: &TaskState, follower: &Follower) -> Result {
     let guest = &follower.guest;
     let ThreadImage { blocked, task, cpu } = ThreadImage::decode(follower.part.payload())?;
     task.install_name();
-    task.install_own()?;
+    task.install_own(guest.cpus())?;
     guest.confine();
     signal::set_blocked(blocked);
     task.continue_wait(state.thread(), &cpu);

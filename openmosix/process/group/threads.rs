@@ -120,6 +120,13 @@ impl ThreadGroup {
         self.barrier.get().current(RoundKind::Recall).is_some()
     }
 
+    /// Ends the recall that `execve()` has overtaken, after it has killed the other threads.
+    pub(crate) fn cancel_recall(&self) {
+        if let Some(round) = self.barrier.get().current(RoundKind::Recall) {
+            self.abort(round);
+        }
+    }
+
     /// Stops all threads but the current one, which has arrived in `round`.
     ///
     /// # Errors

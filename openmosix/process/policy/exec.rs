@@ -20,10 +20,14 @@ impl Process {
     /// Records a successful `execve()`. If the process has gained privileges, the users who made
     /// requests may no longer control it.
     pub(crate) fn exec(&self, gains_privileges: bool) {
-        self.inner.lock().placing.rules.character.exec();
+        let mut inner = self.inner.lock();
+        inner.placing.rules.character.exec();
+        inner.commit_limit = 0;
+        drop(inner);
         self.set_needs(IsaNeeds::default());
         self.free_slot();
         if gains_privileges {
+            self.set_job(None);
             self.revoke_requests();
         }
     }

@@ -32,7 +32,8 @@ use crate::{
             Decay,
             Rates, //
         },
-        programs::ProgramHistory, //
+        programs::ProgramHistory,
+        usher::Push, //
     },
     cluster::{
         self,
@@ -50,6 +51,7 @@ use crate::{
         MigrationRequest,
         Process, //
     },
+    room,
     sys::{
         self,
         machine::now_ms,
@@ -70,6 +72,9 @@ const EXPIRY_MS: u64 = 12_000;
 
 /// Milliseconds for which an eviction by the guest's node is valid. The node repeats it.
 const EVICTION_MS: u64 = 10_000;
+
+/// The same for a lack of memory at home, which the process reports at each page fault.
+const ESCAPE_MS: u64 = 2_000;
 
 /// A migration that the balancer has requested.
 #[derive(Clone, Copy, Debug)]
@@ -146,18 +151,24 @@ pub(in crate::process) fn report(report: Report) {
 /// See the module documentation.
 #[derive(Default)]
 pub(in crate::process) struct Placing {
-    pub(super) rules: Rules,
+    pub(in crate::process) rules: Rules,
+    /// The process has not executed a program since its job was declared.
+    pub(in crate::process) is_job_new: bool,
     pub(super) gain: GainMeter,
     /// The counts up to which calls have been priced, once the process has been measured on its node.
     pub(super) priced: Option<CallOverhead>,
     /// The process was called home after a loss, which its program's history lacks so far.
     pub(super) has_lost: bool,
     /// The process runs where a user has sent it.
-    pub(super) ordered: bool,
+    pub(in crate::process) ordered: bool,
     /// The time of the last migration.
     since_ms: Option<u64>,
-    /// The reason and the time of the latest eviction by the guest's node.
-    eviction: Option<(Why, u64)>,
+    /// The reason and the time of the latest eviction by the node on which the process runs.
+    pub(super) eviction: Option<(Why, u64)>,
+    /// The bytes that the guest needs according to that eviction.
+    evicted_bytes: u64,
+    /// The attempt to leave a home node that is out of memory.
+    pub(super) escape: Option<Push>,
     /// The balancer's move that is requested or in progress.
     pub(in crate::process) decision: Option<PlannedMove>,
     /// The process has exited, so no thread would carry out a request.
@@ -173,12 +184,35 @@ pub(in crate::process) struct Placing {
     /// The resident bytes and the runnable threads that the guest's node has reported.
     pub(super) resident: u64,
     running: u32,
+    /// The bytes that the guest would bring to its next node.
+    pub(super) needed: u64,
+    /// The resident bytes at the last sample.
+    sampled_bytes: Option<u64>,
     history: History,
 }
 
 impl Placing {
     fn back_off(&mut self, doublings: u32) {
         self.backoff_until_ms = BACKOFF_MS.until(now_ms(), doublings);
+    }
+
+    /// Records that the process has to leave its node.
+    pub(super) fn push(&mut self, why: Why, now_ms: u64) {
+        self.eviction = Some((why, now_ms));
+        if matches!(why, Why::Expel | Why::Oom) {
+            // The obstacle may be gone by now, and the administrator or the process is waiting.
+            self.backoff_until_ms = self.backoff_until_ms.min(BACKOFF_MS.until(now_ms, 0));
+        }
+    }
+
+    /// Returns the reason for which the process has to leave its node, and the bytes that a guest
+    /// needs on the next one.
+    fn demand(&self, is_away: bool, now_ms: u64) -> (Option<Why>, u64) {
+        let valid_ms = if is_away { EVICTION_MS } else { ESCAPE_MS };
+        let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < valid_ms;
+        let pushed = self.eviction.filter(is_recent).map(|(why, _)| why);
+        let needed = self.needed.max(pushed.map_or(0, |_| self.evicted_bytes));
+        (pushed, if is_away { needed } else { 0 })
     }
 
     fn count_failure(&mut self) {
@@ -228,6 +262,7 @@ impl Placing {
                 self.since_ms = Some(now_ms());
                 (self.eviction, self.failures) = (None, 0);
                 (self.resident, self.running) = (pages.saturating_mul(sys::mm::PAGE as u64), 1);
+                (self.needed, self.sampled_bytes) = (self.resident, None);
                 MoveEnd::Moved
             }
             Err(MigrationError::Stay(_)) => {
@@ -267,6 +302,7 @@ pub(crate) struct Snapshot {
     usage: Rates,
     resident: u64,
     peak: u64,
+    growth: u64,
     rules: Rules,
     needs: IsaNeeds,
     ordered: bool,
@@ -289,9 +325,19 @@ impl Snapshot {
         self.node.is_some()
     }
 
+    /// Returns whether the settings keep the balancer from choosing another node than home.
+    pub(crate) fn is_excluded(&self, settings: &Settings) -> bool {
+        settings.policy == BalancePolicy::Off || self.privileged && !settings.root
+    }
+
     /// Returns whether the balancer leaves the process where it is, unless it cannot stay there.
     pub(crate) fn is_exempt(&self, settings: &Settings) -> bool {
-        settings.policy == BalancePolicy::Off || self.privileged && !settings.root || self.bound
+        self.is_excluded(settings) || self.bound
+    }
+
+    /// Returns whether the job of the process has reserved a node.
+    pub(crate) fn has_reserved(&self) -> bool {
+        self.rules.reserved().is_some()
     }
 
     /// Finds the processes that must migrate with this one. That walks its mappings, so only
@@ -326,8 +372,11 @@ impl Snapshot {
         self.expected_us = self.expected_us.saturating_add(other.expected_us);
         self.loses |= other.loses;
         self.resident = self.resident.saturating_add(other.resident);
+        self.growth = self.growth.saturating_add(other.growth);
         self.settled_ms = self.settled_ms.min(other.settled_ms);
-        self.pushed = self.pushed.or(other.pushed);
+        self.pushed = (other.pushed.filter(|why| *why == Why::Oom))
+            .or(self.pushed)
+            .or(other.pushed);
         self.needs.add(&other.needs);
         self.ordered |= other.ordered;
         self.stays |= other.stays;
@@ -356,6 +405,8 @@ impl Snapshot {
             usage: self.usage,
             resident: self.resident,
             peak: self.peak,
+            growth: self.growth,
+            fits_home: !self.is_away() || room::fits_home(self.resident),
             rules: self.rules.view(self.ordered, self.stays, self.needs),
             pushed: self.pushed,
         }
@@ -416,12 +467,12 @@ impl Process {
 
     /// Places a child on the node of its parent, which is away.
     pub(crate) fn inherit_node(&self, parent: &Self) {
-        let (node, ordered) = {
+        let inherited = {
             let parent = parent.inner.lock();
-            (parent.node, parent.placing.ordered)
+            (parent.node, parent.placing.ordered, parent.placing.needed)
         };
-        let mut inner = self.inner.lock();
-        (inner.node, inner.placing.ordered) = (node, ordered);
+        let inner = &mut *self.inner.lock();
+        (inner.node, inner.placing.ordered, inner.placing.needed) = inherited;
     }
 
     /// Hands the process back to the balancer.
@@ -430,16 +481,11 @@ impl Process {
         (placing.ordered, placing.failures, placing.backoff_until_ms) = (false, 0, 0);
     }
 
-    /// Records that the guest's node wants the process to leave.
-    pub(crate) fn evict(&self, why: Why) {
-        let now_ms = now_ms();
+    /// Records that the guest's node wants the process to leave, which needs so many bytes.
+    pub(crate) fn evict(&self, why: Why, needed: u64) {
         let placing = &mut self.inner.lock().placing;
-        placing.eviction = Some((why, now_ms));
-        if why == Why::Expel {
-            // The obstacle may be gone by now, and the administrator is waiting.
-            let soon = BACKOFF_MS.until(now_ms, 0);
-            placing.backoff_until_ms = placing.backoff_until_ms.min(soon);
-        }
+        placing.evicted_bytes = needed;
+        placing.push(why, now_ms());
     }
 
     /// Records the usage that the guest's node has reported.
@@ -470,7 +516,7 @@ impl Process {
         let stays = Stay::of(&leader, None).is_any() || sys::task::is_stopped(&leader);
         let traffic = self.calls.read();
         let (now_ms, age_ms) = (now_ms(), uses.age_ns / MS);
-        let threads = self.threads.count();
+        let (threads, has_family) = (self.threads.count(), self.family().is_some());
         let mut inner = self.inner.lock();
         let next = inner.requests.next();
         let is_migrating = next.is_some_and(|it| !it.at_exec) || inner.requests.active.is_some();
@@ -480,6 +526,11 @@ impl Process {
             None => (uses.resident, uses.running),
             Some(_) => (placing.resident, placing.running),
         };
+        let (pushed, needed) = placing.demand(node.is_some(), now_ms);
+        // Each member of a family needs the memory that all share.
+        let needed = if has_family { 0 } else { needed };
+        let growth = resident.saturating_sub(placing.sampled_bytes.unwrap_or(resident));
+        placing.sampled_bytes = Some(resident);
         let watch = match placing.watch {
             None => UsageWatch::begin(now_ms, age_ms, uses, traffic, node.is_some()),
             Some(watch) => {
@@ -491,7 +542,6 @@ impl Process {
         watch
             .statistics
             .set_decay(placing.rules.character.pace.decay(slow, fast));
-        let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < EVICTION_MS;
         Snapshot {
             pid: u32::try_from(leader.tgid()).unwrap_or(0),
             node,
@@ -509,15 +559,16 @@ impl Process {
                 data_node: u16::try_from(uses.data_node).ok().and_then(NodeId::new),
                 ..watch.statistics.usage()
             },
-            resident,
+            resident: resident.max(needed),
             peak: 0,
+            growth,
             rules: placing.rules.clone(),
             needs,
             ordered: placing.ordered,
             stays,
             privileged: uses.privileged,
             bound: uses.bound,
-            pushed: placing.eviction.filter(is_recent).map(|(why, _)| why),
+            pushed,
             unavailable: is_migrating || now_ms < placing.backoff_until_ms,
             companions: Companions::None,
         }
@@ -544,6 +595,9 @@ impl Process {
         // The process may have been locked at home since its sample.
         let is_held = inner.placing.rules.locked && inner.node == 0 && !decision.why.is_push();
         let is_free = is_free && !(is_held && planned.is_some());
+        if let Some(escape) = inner.placing.escape.as_mut().filter(|_| planned.is_none()) {
+            escape.refuse(now_ms());
+        }
         let is_new = is_free && inner.placing.history.note(now_ms(), from, decision);
         if is_free && planned.is_some() {
             let to = target.map_or(Destination::Home, Destination::Node);
@@ -626,8 +680,12 @@ impl Process {
         if !core::mem::replace(&mut inner.placing.exited, true) {
             inner.conclude_if_exited(&leader);
         }
-        let decision = inner.placing.decision.take();
+        let (decision, job) = (
+            inner.placing.decision.take(),
+            inner.placing.rules.job.take(),
+        );
         drop(inner);
+        drop(job);
         self.free_slot();
         report(decision.map(|decision| (decision, MoveEnd::Withdrawn)));
     }

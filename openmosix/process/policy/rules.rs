@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The placement rules that the owner of a process sets: its allowed nodes and its load profile.
-//! Children inherit both, unless the owner disables inheritance of the profile.
+//! The placement rules that the owner of a process sets: its allowed nodes, its job and its load
+//! profile. Children inherit them, unless the owner disables inheritance of the profile.
 
-use crate::balance::{
-    isa::IsaNeeds,
-    load::process::Decay,
-    rules::{
-        self,
-        JobKind,
-        Mask,
-        MaskPolicy, //
+use crate::{
+    balance::{
+        allocation::Resources,
+        isa::IsaNeeds,
+        load::process::Decay,
+        rules::{
+            self,
+            JobKind,
+            Mask,
+            MaskPolicy, //
+        },
     },
+    process::job::Job,
+    wire::id::NodeId, //
 };
 use kernel::{
     alloc::KVVec,
@@ -105,6 +110,8 @@ pub(crate) struct Rules {
     pub(crate) nodes: Option<Arc<KVVec<u64>>>,
     /// The load profile.
     pub(crate) character: Profile,
+    /// The job (`resources`).
+    pub(crate) job: Option<Arc<Job>>,
 }
 
 impl Default for Rules {
@@ -115,6 +122,7 @@ impl Default for Rules {
             policy: MaskPolicy::Deny,
             nodes: None,
             character: Profile::default(),
+            job: None,
         }
     }
 }
@@ -122,7 +130,7 @@ impl Default for Rules {
 impl Rules {
     /// Returns whether all rules have their default values.
     pub(crate) fn is_default(&self) -> bool {
-        let is_set = self.locked || self.filter || self.nodes.is_some();
+        let is_set = self.locked || self.filter || self.nodes.is_some() || self.job.is_some();
         !is_set && self.policy == MaskPolicy::Deny && self.character == Profile::default()
     }
 
@@ -139,6 +147,16 @@ impl Rules {
         self.nodes.as_ref().map_or(&[], |nodes| nodes)
     }
 
+    /// Returns the resources that the job has declared.
+    pub(crate) fn resources(&self) -> Resources {
+        self.job.as_ref().map(|it| it.resources).unwrap_or_default()
+    }
+
+    /// Returns the node that the job has reserved.
+    pub(crate) fn reserved(&self) -> Option<NodeId> {
+        self.job.as_ref()?.node
+    }
+
     /// Returns the rules as the balancer sees them.
     pub(crate) fn view(&self, ordered: bool, stays: bool, needs: IsaNeeds) -> rules::RulesView<'_> {
         rules::RulesView {
@@ -146,6 +164,8 @@ impl Rules {
             ordered,
             stays,
             needs,
+            cpus: self.resources().cpus,
+            reserved: self.reserved(),
             kind: self.character.kind,
             mask: self.filter.then(|| Mask {
                 policy: self.policy,

@@ -15,6 +15,7 @@ use super::load::{
     Processors, //
 };
 use super::{
+    load::NodeMemory,
     local_node::{
         Move,
         MoveKind, //
@@ -127,9 +128,11 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if own.status.has(Status::BLOCK) || own.expel {
             return Err(NoRoom::Blocked);
         }
-        let memory = own.memory();
-        let needed = offer.resident.saturating_add(memory.reserve());
-        if memory.free < needed || !offer.ordered && !memory.has_room(offer.resident) {
+        let takes_it = |it: &NodeMemory| match offer.ordered {
+            true => it.fits(offer.resident),
+            false => it.has_room(offer.resident),
+        };
+        if !own.quota().all_memory(&own.memory(), takes_it) {
             return Err(NoRoom::Memory);
         }
         let limits = own.limits;

@@ -72,6 +72,7 @@ impl ProcessView<'_> {
             loses: history.loses(now_ms, 0),
             usage: history.rates(),
             resident: 0,
+            growth: 0,
             peak: history.peak(),
             ..self
         }

@@ -19,7 +19,11 @@ use super::{
         Why, //
     },
     in_flight::Promise,
-    load::metric::PROCESS,
+    load::{
+        metric::PROCESS,
+        NodeMemory,
+        Processors, //
+    },
     programs::LIGHT_RATIO,
     rules::{
         JobKind,
@@ -83,8 +87,6 @@ impl Member {
     /// The node as a place to run: what it said, what it was sent since then, and some doubt.
     pub(super) fn place(&self, now_ms: u64, doubt: u64) -> NodeLoad {
         let promised = self.promised();
-        let mut memory = self.vector.memory;
-        memory.free = memory.free.saturating_sub(promised.bytes);
         let doubt = match doubt {
             0 => 0,
             doubt => doubt + DOUBT_PER_SECOND * self.age_ms(now_ms) / 1_000,
@@ -92,14 +94,45 @@ impl Member {
         let running = self
             .exec_slots
             .correct(self.vector.running, self.vector.running_guests);
-        let running = u64::from(running)
+        let (all, processors) = (self.vector.processors, self.guest_processors());
+        // The node's own processes fill the processors that guests cannot use first.
+        let closed = u32::from(all.count() - processors.count()) * PROCESS;
+        let own = self
+            .vector
+            .running
+            .saturating_sub(self.vector.running_guests);
+        let running = u64::from(running.saturating_sub(own.min(closed)))
             .saturating_add(promised.running.into())
             .saturating_add(doubt);
         NodeLoad {
-            processors: self.vector.processors,
+            processors,
             running: u32::try_from(running).unwrap_or(u32::MAX),
-            memory,
+            memory: self.without_promised(&self.vector.memory),
         }
+    }
+
+    fn guest_processors(&self) -> Processors {
+        self.vector.quota.processors(self.vector.processors)
+    }
+
+    fn without_promised(&self, memory: &NodeMemory) -> NodeMemory {
+        NodeMemory {
+            free: memory.free.saturating_sub(self.promised().bytes),
+            ..*memory
+        }
+    }
+
+    /// Returns whether `test` holds for the memory of the node, and for the quota of its guests.
+    pub(super) fn all_memory(&self, test: impl Fn(&NodeMemory) -> bool) -> bool {
+        let Vector { memory, quota, .. } = &self.vector;
+        quota.all_memory(memory, |it| test(&self.without_promised(it)))
+    }
+
+    /// Returns the bytes that guests can still get.
+    pub(super) fn guest_memory(&self) -> u64 {
+        let Vector { memory, quota, .. } = &self.vector;
+        let free = memory.free.min(quota.memory.map_or(u64::MAX, |it| it.free));
+        free.saturating_sub(self.promised().bytes)
     }
 
     /// Returns the processes that were sent to the node and that it has not told of yet.
@@ -114,7 +147,7 @@ impl Member {
     }
 
     /// Whether its limits keep a process out, by what it said and was sent since then. It looks at them again itself.
-    fn keeps_out(&self, share: u32) -> bool {
+    pub(super) fn keeps_out(&self, share: u32) -> bool {
         let Vector {
             processors,
             running,
@@ -148,7 +181,7 @@ impl Member {
     }
 
     /// Whether processes may be sent there from such a node.
-    fn is_open(&self, now_ms: u64, from: Platform) -> bool {
+    pub(super) fn is_open(&self, now_ms: u64, from: Platform) -> bool {
         self.standing == Standing::Alive
             && from.fit(self.vector.platform) == Fit::Yes
             && self.missed == 0
@@ -168,6 +201,13 @@ fn held(process: &ProcessView<'_>) -> Option<Why> {
         Some(Why::Ordered)
     } else {
         None
+    }
+}
+
+impl ProcessView<'_> {
+    /// Returns whether the process has arrived on its node too recently to move again.
+    pub(super) fn is_settling(&self) -> bool {
+        self.settled_ms < (self.age_ms / 4).clamp(SETTLED_MS.0, SETTLED_MS.1)
     }
 }
 
@@ -351,14 +391,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     }
 
     /// Returns the decision for a process that does not depend on costs, if there is one.
-    fn without_cost(&self, process: &ProcessView<'_>) -> Option<Decision> {
+    fn without_cost(&self, now_ms: u64, process: &ProcessView<'_>) -> Option<Decision> {
         let away = process.at != self.own.node;
-        let comes_home = |why| Decision {
-            to: Some(self.own.node),
-            ..Decision::stay(why)
-        };
-        if away && self.own.bring {
-            return Some(comes_home(Why::Bring));
+        if away && self.own.bring && (process.fits_home || process.pushed.is_none()) {
+            return Some(self.return_home(process, Why::Bring));
         }
         // A stopped process does not hear that the node where it is wants it to leave.
         let expelled = process.rules.stays
@@ -370,17 +406,27 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         if process.rules.stays && !(away && urgent.is_some()) {
             return Some(Decision::stay(Why::Cannot));
         }
+        let may_stay = !matches!(urgent, Some(Why::Expel | Why::Oom));
+        if let Some(decision) = self.follow_job(now_ms, process).filter(|_| may_stay) {
+            return Some(decision);
+        }
         let kept = match urgent {
             None if away && self.is_losing(process) => self.forbidden(process),
             None => self.forbidden(process).or(self.unripe(process)),
-            Some(Why::Expel) => None,
+            // At home the OOM killer is a risk that the process has without openMosix, too.
+            Some(Why::Oom) if !away => self.forbidden(process).filter(|it| *it != Why::Ordered),
+            Some(Why::Expel | Why::Oom) => None,
             Some(_) => held(process),
         };
         if let Some(why) = kept {
             return Some(Decision::stay(why));
         }
-        // If it got a stay reason where it is, home takes it back all the same.
-        urgent.filter(|_| process.rules.stays).map(comes_home)
+        match urgent? {
+            // If it got a stay reason where it is, home takes it back all the same.
+            why if process.rules.stays => Some(self.return_home(process, why)),
+            Why::Oom => Some(self.escape(now_ms, process, Why::Oom)),
+            _ => None,
+        }
     }
 
     /// Returns whether a process belongs at home after a loss. Next to its data, a process may gain
@@ -398,7 +444,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         survey: &Survey,
         process: &ProcessView<'_>,
     ) -> Decision {
-        if let Some(decision) = self.without_cost(process) {
+        if let Some(decision) = self.without_cost(now_ms, process) {
             return decision;
         }
         let away = process.at != self.own.node;
@@ -441,7 +487,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
                 decision.to = Some(best.node);
                 decision.why = why;
             }
-            (Some(why), None, _) if away => {
+            (Some(Why::Expel), None, _) if !process.fits_home => {
+                return self.escape(now_ms, process, Why::Expel);
+            }
+            (Some(why), None, _) if away && process.fits_home => {
                 decision.to = Some(self.own.node);
                 decision.why = why;
             }
@@ -480,10 +529,9 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
 
     /// Why it is too early to move a process for balance.
     fn unripe(&self, process: &ProcessView<'_>) -> Option<Why> {
-        let settled = (process.age_ms / 4).clamp(SETTLED_MS.0, SETTLED_MS.1);
         if process.cpu_us < self.start.worth_us() {
             Some(Why::Young)
-        } else if process.settled_ms < settled {
+        } else if process.is_settling() {
             Some(Why::Settling)
         } else {
             None
@@ -499,17 +547,39 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         (slot.age_ms(now_ms) <= FRESH_MS).then(|| slot.place(now_ms, 0))
     }
 
+    /// Returns the share by which a process is priced on `processors`, and the share that it uses.
+    ///
+    /// A guest gets only as many processors as it knows of. If it wants more, it runs as if it had
+    /// to share all of them with more threads.
+    fn share_on(&self, process: &ProcessView<'_>, processors: Processors) -> (u32, u32) {
+        let (share, count) = (process.usage.share / 10, u32::from(processors.count()));
+        let width = process.rules.cpus.max(self.own.processors.count().into());
+        if width >= count || share <= width * PROCESS {
+            return (share, share);
+        }
+        (share.saturating_mul(count) / width, width * PROCESS)
+    }
+
+    /// Returns whether the rules and the instruction set of a process allow another node.
+    pub(super) fn may_go(&self, process: &ProcessView<'_>, slot: &Member) -> bool {
+        let (node, rules) = (slot.vector.node, &process.rules);
+        let (home, target) = (&self.own.platform.isa, &slot.vector.platform.isa);
+        rules.mask.is_none_or(|mask| mask.allows(node))
+            && rules.needs.allows(home, node.get(), target)
+    }
+
     /// Where a process runs, and what it uses and loses there; if that is known.
     fn here(&self, now_ms: u64, process: &ProcessView<'_>) -> Option<(NodeLoad, Demand)> {
         let mut place = self.place_of(now_ms, process.at)?;
         let talking = self.talks(process, process.at);
+        let (share, used) = self.share_on(process, place.processors);
         let demand = Demand {
-            share: process.usage.share / 10,
+            share,
             resident: process.resident,
             delay: talking.saturating_add(self.fetches(process, process.at)),
         };
         // It is part of what was measured there.
-        place.running = place.running.saturating_sub(demand.share);
+        place.running = place.running.saturating_sub(used);
         place.memory.free = place
             .memory
             .free
@@ -576,16 +646,13 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     ) -> Option<Bid> {
         let node = slot.vector.node;
         let place = slot.place(now_ms, survey.doubt());
-        let (home, target) = (&self.own.platform.isa, &slot.vector.platform.isa);
-        let allowed = process.rules.mask.is_none_or(|mask| mask.allows(node))
-            && process.rules.needs.allows(home, node.get(), target);
-        let share = process.usage.share / 10;
-        let full = !admission::takes(slot.vector.processors, slot.sent) || slot.keeps_out(share);
-        let fits = place.memory.has_room(process.resident.max(process.peak));
-        if node == process.at || !allowed || full || !fits {
+        let (share, used) = self.share_on(process, place.processors);
+        let full = !admission::takes(slot.vector.processors, slot.sent) || slot.keeps_out(used);
+        let fits = slot.all_memory(|it| it.has_room(process.resident.max(process.peak)));
+        if node == process.at || !self.may_go(process, slot) || full || !fits {
             return None;
         }
-        let is_idle = slot.place(now_ms, 0).has_idle(share);
+        let is_idle = slot.place(now_ms, 0).has_idle(used);
         let needs_idle = survey.occasion == Occasion::StartOnIdle;
         if needs_idle && !is_idle {
             return None;
@@ -627,7 +694,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         };
         let limits = self.own.limits;
         let full = limits.exceeded(self.own.processors, with, Scope::Local);
-        if full || !place.memory.has_room(process.resident) {
+        if full || !process.fits_home || !place.memory.has_room(process.resident) {
             return None;
         }
         place.running = place.running.saturating_add(DOUBT as u32);

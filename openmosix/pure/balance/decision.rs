@@ -42,6 +42,10 @@ pub struct ProcessView<'a> {
     pub resident: u64,
     /// Bytes of memory that earlier runs of its program have grown to.
     pub peak: u64,
+    /// Bytes by which its memory has grown since the last period.
+    pub growth: u64,
+    /// Its home node has room for its memory.
+    pub fits_home: bool,
     /// The will of its owner.
     pub rules: RulesView<'a>,
     /// Why it must not stay where it is, if so: the node asked for it.
@@ -85,6 +89,10 @@ pub enum Why {
     Data,
     /// Memory runs out where it is.
     Memory,
+    /// The OOM killer is about to act where it is.
+    Oom,
+    /// Its job has reserved the node.
+    Reserved,
     /// A limit is exceeded where it is.
     Limit,
     /// All guests have to leave where it is.
@@ -114,6 +122,8 @@ impl Why {
             Self::Balance => "balance",
             Self::Data => "data",
             Self::Memory => "memory",
+            Self::Oom => "oom",
+            Self::Reserved => "reserved",
             Self::Limit => "limit",
             Self::Expel => "expel",
             Self::Bring => "bring",
@@ -122,7 +132,10 @@ impl Why {
 
     /// Whether a process cannot stay where it is.
     pub const fn is_push(self) -> bool {
-        matches!(self, Self::Memory | Self::Limit | Self::Expel | Self::Bring)
+        matches!(
+            self,
+            Self::Memory | Self::Oom | Self::Limit | Self::Expel | Self::Bring
+        )
     }
 
     /// In words.
@@ -145,6 +158,8 @@ impl Why {
             Self::Balance => "the target node has a lower cost",
             Self::Data => "the target node has the files that the process reads or writes",
             Self::Memory => "the node ran low on memory",
+            Self::Oom => "the node was about to run out of memory",
+            Self::Reserved => "the job has reserved this node",
             Self::Limit => "a load limit was exceeded",
             Self::Expel => "guests were expelled",
             Self::Bring => "processes were brought home",
@@ -174,6 +189,19 @@ impl Decision {
             here: None,
             best: None,
         }
+    }
+
+    /// It moves to `to` whatever the cost, or stays because there is no such node.
+    pub(super) fn forced(to: Option<NodeId>, why: Why) -> Self {
+        Self {
+            to,
+            ..Self::stay(to.map_or(Why::Nowhere, |_| why))
+        }
+    }
+
+    /// Returns whether the target was not chosen by its cost, and may refuse only for hard limits.
+    pub fn is_forced(&self) -> bool {
+        self.to.is_some() && self.best.is_none()
     }
 
     /// How much less it costs at the best other node.

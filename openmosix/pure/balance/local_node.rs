@@ -10,7 +10,9 @@ use super::load::{
     Processors, //
 };
 use super::{
+    allocation::Resources,
     cost::NodeLoad,
+    quota::GuestQuota,
     rules::{
         LoadLimits,
         Running,
@@ -64,6 +66,12 @@ pub struct LocalNode {
     pub bring: bool,
     /// The limits that its administrator has set.
     pub limits: LoadLimits,
+    /// The share of the guests, as it was last seen.
+    pub quota: GuestQuota,
+    /// Processes wait for memory, or the OOM killer is about to act.
+    pub is_starved: bool,
+    /// The sum of the [allocations](super::allocation).
+    pub(super) allocated: Resources,
     /// With whom it can exchange processes.
     pub platform: Platform,
     /// The programs that have a [slot](super::at_exec) here.
@@ -155,6 +163,9 @@ impl LocalNode {
             expel: false,
             bring: false,
             limits: LoadLimits::NONE,
+            quota: GuestQuota::NONE,
+            is_starved: false,
+            allocated: Resources::default(),
             platform: Platform::default(),
             slots: 0,
             local: Average::LOAD,
@@ -329,6 +340,24 @@ impl LocalNode {
         }
     }
 
+    /// Returns the quota without what the processes on their way here will need.
+    pub(super) fn quota(&self) -> GuestQuota {
+        let memory = self.quota.memory.map(|it| NodeMemory {
+            free: it.free.saturating_sub(self.coming.bytes),
+            ..it
+        });
+        GuestQuota {
+            memory,
+            ..self.quota
+        }
+    }
+
+    /// Returns the bytes of guests that have to leave, beside those that do already.
+    pub(super) fn guest_shortage(&self) -> u64 {
+        let of_quota = self.quota.shortage().saturating_sub(self.evicted);
+        self.shortage().max(of_quota)
+    }
+
     /// Bytes of own processes that have to leave, beside those that do already.
     pub fn shortage(&self) -> u64 {
         let leaving = self.leaving.saturating_add(self.evicted);
@@ -357,6 +386,7 @@ impl LocalNode {
             guests: self.present(),
             memory: self.memory(),
             limits: self.limits,
+            quota: self.quota(),
             platform: self.platform,
         }
     }

@@ -74,6 +74,10 @@ pub struct RulesView<'a> {
     pub mask: Option<Mask<'a>>,
     /// The processor features that it needs.
     pub needs: IsaNeeds,
+    /// The processors that its job has declared, or 0.
+    pub cpus: u32,
+    /// The node that its job has reserved.
+    pub reserved: Option<NodeId>,
 }
 
 /// Which processes a limit counts (`/proc/hpc/admin/llimitmode`).

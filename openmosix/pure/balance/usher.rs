@@ -5,7 +5,8 @@
 //! *Memory ushering* (Barak, Braverman, "Memory ushering in a scalable computing cluster", Microprocessors and
 //! Microsystems 22, 1998) overrides balance: when free memory falls below the reserve, or will within seconds, the
 //! smallest process whose memory is enough goes to where there is room. A node can usher only its own processes;
-//! guests it asks their homes to take away.
+//! guests it asks their homes to take away. If the node is starved all the same, the largest guests
+//! leave even against a lock, because the OOM killer would choose them.
 
 use core::{
     cmp::Reverse,
@@ -32,6 +33,56 @@ const PUSHED: usize = 4;
 /// The most of them for which a place is sought. For some there is none, and others must not wait for that.
 const SOUGHT: usize = 32;
 
+/// Milliseconds for which home's answer that a process stays is valid. Home repeats it each period.
+const REFUSAL_MS: u64 = 3_000;
+
+/// Milliseconds after which a push has failed: if home refuses it, if it is for [`Why::Oom`], and
+/// otherwise. The first allows for outdated load reports.
+const REFUSED_PUSH_MS: u64 = 5_000;
+const OOM_PUSH_MS: u64 = 30_000;
+const PUSH_MS: u64 = 12_000;
+
+/// The demand that a process leave its node.
+#[derive(Clone, Copy, Debug)]
+pub struct Push {
+    /// The reason.
+    pub why: Why,
+    since_ms: u64,
+    refused_ms: Option<u64>,
+}
+
+impl Push {
+    /// Begins a push.
+    pub const fn new(why: Why, now_ms: u64) -> Self {
+        Self {
+            why,
+            since_ms: now_ms,
+            refused_ms: None,
+        }
+    }
+
+    /// Records that the home node has decided to leave the process where it is.
+    pub fn refuse(&mut self, now_ms: u64) {
+        self.refused_ms = Some(now_ms);
+    }
+
+    /// Returns whether that is the current decision.
+    pub fn is_refused(&self, now_ms: u64) -> bool {
+        self.refused_ms
+            .is_some_and(|at_ms| now_ms.saturating_sub(at_ms) < REFUSAL_MS)
+    }
+
+    /// Returns whether the node should no longer wait for the process to leave.
+    pub fn has_failed(&self, now_ms: u64) -> bool {
+        let limit_ms = match self.why {
+            _ if self.is_refused(now_ms) => REFUSED_PUSH_MS,
+            Why::Oom => OOM_PUSH_MS,
+            _ => PUSH_MS,
+        };
+        now_ms.saturating_sub(self.since_ms) >= limit_ms
+    }
+}
+
 /// A guest of this node.
 #[derive(Clone, Copy, Debug)]
 pub struct GuestLoad {
@@ -49,12 +100,23 @@ pub struct GuestLoad {
     pub pushed: Option<Why>,
     /// Its home was told so long ago: it is kept here, by its owner or for want of another place.
     pub kept: bool,
+    /// It is about to allocate more memory than is left, which `resident` includes.
+    pub outgrows: bool,
 }
 
 impl GuestLoad {
     /// It goes on being pushed, for that reason; whether it will be gone soon.
     fn goes(&self, why: Why) -> bool {
         self.pushed == Some(why) && !self.kept
+    }
+
+    /// Returns whether it stays although the node has demanded its departure with all force.
+    pub fn is_stuck(&self) -> bool {
+        self.kept && matches!(self.pushed, Some(Why::Oom | Why::Expel))
+    }
+
+    fn push_for_oom(&mut self) {
+        self.kept &= self.pushed.replace(Why::Oom) == Some(Why::Oom);
     }
 }
 
@@ -81,7 +143,8 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             return;
         }
         let stay = self.own.status.has(Status::STAY);
-        let short = !stay && self.own.shortage() > 0;
+        let is_low = self.own.guest_shortage() > 0;
+        let short = !stay && is_low;
         let limits = self.own.limits;
         let much = limits.exceeded(self.own.processors, self.own.running(), Scope::Guests);
         let many = self.own.present() > limits.most_guests(self.own.processors);
@@ -89,10 +152,19 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         for guest in guests.iter_mut() {
             guest.pushed = guest.pushed.filter(|why| match why {
                 Why::Memory => short,
+                Why::Oom => is_low || self.own.is_starved || guest.outgrows,
                 Why::Limit => full,
                 _ => false,
             });
-            if guest.goes(Why::Memory) {
+            if guest.outgrows {
+                guest.push_for_oom();
+            }
+        }
+        if self.own.is_starved {
+            self.evict_for_oom(guests);
+        }
+        for guest in guests.iter() {
+            if guest.goes(Why::Memory) || guest.goes(Why::Oom) {
                 self.own.evicted = self.own.evicted.saturating_add(guest.resident);
             }
         }
@@ -111,9 +183,30 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         }
     }
 
+    /// Pushes the largest guests, until those that are leaving would restore the reserve.
+    fn evict_for_oom(&self, guests: &mut [GuestLoad]) {
+        let tightest = self
+            .own
+            .quota
+            .memory
+            .filter(|_| self.own.quota.shortage() > 0);
+        let reserve = tightest.unwrap_or(self.own.memory()).reserve();
+        for _ in 0..SOUGHT {
+            let leaving = guests.iter().filter(|it| it.goes(Why::Oom));
+            if leaving.fold(0_u64, |sum, it| sum.saturating_add(it.resident)) >= reserve {
+                return;
+            }
+            let others = guests.iter_mut().filter(|it| it.pushed != Some(Why::Oom));
+            match others.max_by_key(|it| it.resident) {
+                Some(largest) => largest.push_for_oom(),
+                None => return,
+            }
+        }
+    }
+
     fn evict_largest(&mut self, guests: &mut [GuestLoad]) {
         for _ in 0..PUSHED {
-            let shortage = self.own.shortage();
+            let shortage = self.own.guest_shortage();
             if shortage == 0 {
                 break;
             }
@@ -140,7 +233,10 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             let fittest = candidates
                 .iter_mut()
                 .filter(|candidate| candidate.process.resident > 0 && self.may_be_pushed(candidate))
-                .max_by_key(|candidate| fitness(candidate.process.resident, shortage));
+                .max_by_key(|Candidate { process, .. }| {
+                    // The departure of any other process than the growing one only gains time.
+                    (process.growth >> 20, fitness(process.resident, shortage))
+                });
             let Some(fittest) = fittest else {
                 break;
             };
@@ -167,6 +263,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             && !candidate.sent
             && candidate.decision.why != Why::Nowhere
             && !process.rules.stays
+            && process.rules.reserved != Some(process.at)
             && self.forbidden(process).is_none()
     }
 

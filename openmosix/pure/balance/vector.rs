@@ -11,6 +11,7 @@ use super::load::{
     NodeMemory,
     Processors, //
 };
+use super::quota::GuestQuota;
 use super::rules::{
     LoadLimits,
     Scope, //
@@ -214,6 +215,8 @@ pub struct Vector {
     pub memory: NodeMemory,
     /// The limits that its administrator has set.
     pub limits: LoadLimits,
+    /// The share of its guests.
+    pub quota: GuestQuota,
     /// With whom it can exchange processes.
     pub platform: Platform,
 }
@@ -227,6 +230,30 @@ pub struct Told {
     pub standing: Standing,
     /// How many milliseconds ago it said that.
     pub age_ms: u64,
+}
+
+impl From<GuestQuota> for gossip::QuotaRecord {
+    fn from(quota: GuestQuota) -> Self {
+        let mib = |bytes: u64| u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
+        Self {
+            cpus: quota.cpus.unwrap_or(0),
+            limit: quota.memory.map_or(0, |it| mib(it.total).max(1)),
+            free: quota.memory.map_or(0, |it| mib(it.free)),
+        }
+    }
+}
+
+impl From<gossip::QuotaRecord> for GuestQuota {
+    fn from(record: gossip::QuotaRecord) -> Self {
+        Self {
+            cpus: (record.cpus != 0).then_some(record.cpus),
+            memory: (record.limit != 0).then_some(NodeMemory {
+                free: u64::from(record.free) << 20,
+                total: u64::from(record.limit) << 20,
+                pressure: 0,
+            }),
+        }
+    }
 }
 
 /// Milliseconds that count as for ever.
@@ -258,6 +285,7 @@ impl Vector {
             running_guests: self.running_guests,
             kernel: self.platform.kernel,
             isa: self.platform.isa.into(),
+            quota: self.quota.into(),
         }
     }
 }
@@ -270,6 +298,7 @@ impl Told {
         if wire.cpus == 0
             || wire.speed == 0
             || wire.free > wire.total
+            || wire.quota.free > wire.quota.limit
             || wire.pressure > 1_000
             || wire.running_guests > wire.running
         {
@@ -300,6 +329,7 @@ impl Told {
                 cpu_scope: scope(wire.cpu_mode)?,
                 guests: wire.most_guests,
             },
+            quota: wire.quota.into(),
             platform: Platform {
                 kernel: wire.kernel,
                 isa: wire.isa.into(),

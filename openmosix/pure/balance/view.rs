@@ -16,6 +16,7 @@ use super::{
     at_exec::ExecSlots,
     in_flight::Promises,
     isa::Isa,
+    quota::GuestQuota,
     rules::LoadLimits,
     vector::{
         Edition,
@@ -106,6 +107,7 @@ impl Member {
                 pressure: 0,
             },
             limits: LoadLimits::NONE,
+            quota: GuestQuota::NONE,
             platform: Platform {
                 kernel: 0,
                 isa: Isa::NONE,

@@ -86,6 +86,8 @@ pub enum CallOp {
     Membarrier,
     /// Reports the resource usage.
     Usage,
+    /// `getrandom()`.
+    Random,
     /// Reads a clock. The vDSO has a function for it.
     Clock(ClockRead),
 }

@@ -25,6 +25,17 @@ pub struct IsaRecord {
     pub pkru_offset: u16,
 }
 
+/// The share of a node that its guests may use together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct QuotaRecord {
+    /// Hundredths of a processor; 0 is no limit.
+    pub cpus: u32,
+    /// The memory limit in MiB; 0 is no limit.
+    pub limit: u32,
+    /// The MiB below that limit that are free.
+    pub free: u32,
+}
+
 /// The member state of a node. A later variant is worse, and wins if all else is the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Wire)]
 #[repr(u16)]
@@ -87,11 +98,13 @@ pub struct VectorRecord {
     pub kernel: u32,
     /// The instruction set of its processors.
     pub isa: IsaRecord,
+    /// The limits of `openmosix.slice`.
+    pub quota: QuotaRecord,
 }
 
 impl VectorRecord {
     /// Its bytes.
-    pub const SIZE: usize = 112;
+    pub const SIZE: usize = 124;
 }
 
 /// Vectors of nodes: first the sender's own, then news, then the freshest ones.

@@ -105,6 +105,8 @@ pub struct Usage {
     pub cpu_ns: u64,
     /// The resident memory in bytes.
     pub resident: u64,
+    /// The bytes that would migrate, including swap.
+    pub needed: u64,
     /// The peak resident memory on this node in bytes.
     pub peak: u64,
     /// The total minor and major page faults.
@@ -128,9 +130,16 @@ pub struct Kill {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x4d, sender = guest, max = 16)]
 pub struct Evict {
-    /// The reason: `Memory`, `Limit` or `Expel`.
+    /// The reason: `Memory`, `Oom`, `Limit` or `Expel`.
     pub why: Code<Reason, u64>,
+    /// The bytes that the guest needs on its next node.
+    pub needed: u64,
 }
+
+/// The thread waits for memory before its next call, so home must not wait for that call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x6c, sender = guest)]
+pub struct Starved {}
 
 /// The program has caused a synchronous signal for which it has no handler. Follows [`Quiesced`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]

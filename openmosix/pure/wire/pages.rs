@@ -174,6 +174,17 @@ pub struct FetchShared {
 #[wire(kind = 0x69, sender = home, reply = Done)]
 pub struct Terminate {}
 
+/// Answers [`Evict`](super::life::Evict): home has found no other node for the guest. Home repeats
+/// this in each period in which it holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x6a, sender = home, reply = Done)]
+pub struct EvictRefused {}
+
+/// Asks a guest that is sending its memory to send `Abort` in place of the rest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x6b, sender = home, reply = Done)]
+pub struct CancelMemory {}
+
 /// The requested pages are unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x61, sender = both)]

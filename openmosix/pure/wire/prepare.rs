@@ -98,6 +98,12 @@ pub enum Reason {
     /// The nodes store the extended registers at different offsets.
     #[wire(text = "different register layout")]
     Layout = 18,
+    /// The OOM killer is about to act on the guest's node.
+    #[wire(text = "out of memory")]
+    Oom = 19,
+    /// The node could not hold the job even if it were idle.
+    #[wire(text = "node is too small")]
+    TooLarge = 20,
 }
 
 /// Asks the target to admit a process.
@@ -165,6 +171,19 @@ pub struct Ready {
     pub clock: Clock,
     /// The nanoseconds between reading the clocks and sending this message.
     pub delay_ns: i64,
+    /// The bytes of the largest mapping that the target's overcommit heuristic allows.
+    pub commit_limit: u64,
+}
+
+/// Reserves resources for a job until the connection ends, which carries nothing else. The reply
+/// is [`Done`](super::pages::Done) or [`Refused`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x17, sender = home, reply = super::pages::Done)]
+pub struct Allocate {
+    /// Bytes of memory.
+    pub bytes: u64,
+    /// The number of processors.
+    pub cpus: u32,
 }
 
 /// The target refuses the process.

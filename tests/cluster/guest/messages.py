@@ -3,18 +3,19 @@
 
 import wire_codec as c
 
-VERSION = 33
+VERSION = 34
 
 Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
 GossipFlag = c.bits("GossipFlag", ASK=1)
 Standing = c.numbers("Standing", ALIVE=0, SUSPECT=1, GONE=2, LEFT=3)
 IsaRecord = c.record("IsaRecord", has=c.Octets(12), hidden=c.Octets(12), avx512_offset=c.U16, pkru_offset=c.U16)
+QuotaRecord = c.record("QuotaRecord", cpus=c.U32, limit=c.U32, free=c.U32)
 VectorRecord = c.record(
     "VectorRecord", node=c.U16, status=c.U16, standing=c.U16, cpus=c.U16, address=c.Octets(16), life=c.U32,
     version=c.U32, age=c.U32, running=c.U32, speed=c.U32, guests=c.U16, pressure=c.U16, free=c.U64, total=c.U64,
     load_limit=c.U32, cpu_limit=c.U32, load_mode=c.U8, cpu_mode=c.U8, most_guests=c.U16, running_guests=c.U32,
-    kernel=c.U32, isa=IsaRecord,
+    kernel=c.U32, isa=IsaRecord, quota=QuotaRecord,
 )
 Gossip = c.message("Gossip", 0x03, flags=c.U32, before_vectors=c.Integer(4), vectors=c.Array(VectorRecord))
 Pong = c.message("Pong", 0x04)
@@ -27,15 +28,16 @@ Prepare = c.message(
     token=c.Octets(16),
 )
 Clock = c.message("Clock", 0x15, monotonic=c.I64, boottime=c.I64, realtime=c.I64)
-Ready = c.message("Ready", 0x11, token=c.Octets(16), isa=IsaRecord, clock=Clock, delay_ns=c.I64)
+Ready = c.message("Ready", 0x11, token=c.Octets(16), isa=IsaRecord, clock=Clock, delay_ns=c.I64, commit_limit=c.U64)
 Reason = c.numbers(
     "Reason", FAILED=1, KERNEL=2, PROCESSOR=3, MEMORY=4, BLOCKED=5, PROTOCOL=6, LINK=7, TIMEOUT=8, STAY=9, ENDED=10,
-    IMAGE=11, ASKED=12, LIMIT=13, BUSY=14, CROWDED=15, EXPEL=16, HOME_PROCESSOR=17, LAYOUT=18,
+    IMAGE=11, ASKED=12, LIMIT=13, BUSY=14, CROWDED=15, EXPEL=16, HOME_PROCESSOR=17, LAYOUT=18, OOM=19, TOO_LARGE=20,
 )
 Refused = c.message("Refused", 0x12, reason=c.U16, text=c.Octets())
 Join = c.message("Join", 0x13, token=c.Octets(16), id=c.U32)
 ClockRequest = c.message("ClockRequest", 0x14)
 EarlyJoin = c.message("EarlyJoin", 0x16, token=c.Octets(16))
+Allocate = c.message("Allocate", 0x17, bytes=c.U64, cpus=c.U32)
 ImageStart = c.message("ImageStart", 0x20)
 Mm = c.message("Mm", 0x21, start_brk=c.U64, brk=c.U64, vdso=c.U64, mmap_base=c.U64, huge=c.U32, family=c.Octets(16))
 VmaFlag = c.bits("VmaFlag", READ=1, WRITE=2, EXEC=4, GROWS_DOWN=256, HUGE=512, NO_HUGE=1024)
@@ -135,12 +137,12 @@ Recall = c.message("Recall", 0x46, why=c.U64)
 Quiesced = c.message("Quiesced", 0x47, why=c.U64, cpu_ns=c.U64)
 Stale = c.message("Stale", 0x48, start=c.U64, len=c.U64, kept=c.U64)
 Usage = c.message(
-    "Usage", 0x49, cpu_ns=c.U64, resident=c.U64, peak=c.U64, minor_faults=c.U64, major_faults=c.U64, running=c.U64,
-    asleep=c.U64, totals=CallTotals,
+    "Usage", 0x49, cpu_ns=c.U64, resident=c.U64, needed=c.U64, peak=c.U64, minor_faults=c.U64, major_faults=c.U64,
+    running=c.U64, asleep=c.U64, totals=CallTotals,
 )
 Kill = c.message("Kill", 0x4a)
 Fault = c.message("Fault", 0x4c, info=c.Octets(128), cpu_ns=c.U64, trap=c.U64, error=c.U64, address=c.U64)
-Evict = c.message("Evict", 0x4d, why=c.U64)
+Evict = c.message("Evict", 0x4d, why=c.U64, needed=c.U64)
 MemoryRequest = c.message("MemoryRequest", 0x50)
 Forked = c.message("Forked", 0x51, pid=c.U32)
 Journal = c.message("Journal", 0x53, entries=c.Counted(Deferred))
@@ -161,6 +163,9 @@ UsageRequest = c.message("UsageRequest", 0x66, nice=c.I32, id=c.U32)
 FetchFile = c.message("FetchFile", 0x67, addr=c.U64, count=c.U64, file_ref=FileRef)
 FetchShared = c.message("FetchShared", 0x68, start=c.U64, end=c.U64, touched=c.U64)
 Terminate = c.message("Terminate", 0x69)
+EvictRefused = c.message("EvictRefused", 0x6a)
+CancelMemory = c.message("CancelMemory", 0x6b)
+Starved = c.message("Starved", 0x6c)
 OperationFlag = c.bits("OperationFlag", PAGES=1, HARD=2)
 FileTime = c.record("FileTime", seconds=c.I64, nanoseconds=c.I64)
 FileTimes = c.record("FileTimes", atime=FileTime, mtime=FileTime, ctime=FileTime)

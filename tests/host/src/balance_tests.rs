@@ -11,6 +11,7 @@
 )]
 
 mod at_exec;
+mod binding;
 mod choice;
 mod cluster;
 mod cost;
@@ -23,6 +24,7 @@ mod mask;
 mod membership;
 mod programs;
 mod promise;
+mod room;
 mod start;
 mod unprofitable;
 mod usher;

@@ -120,14 +120,12 @@ fn memory_is_short_before_it_is_gone() {
     let mut trend = Trend::new();
     trend.add(0, free(900));
     assert_eq!(trend.shortage(), 0);
-    // 200 MiB a second: what is left lasts for less than four seconds.
-    let short = (1..=4)
-        .find(|second| {
-            trend.add(1_000 * second, free(900 - 200 * second));
-            trend.shortage() > 0
-        })
-        .expect("never short");
-    assert!((2..=3).contains(&short), "{short}");
+    // At 100 MiB a second, the trend counts as soon as less than a quarter is free.
+    let short = (1..=8).find(|second| {
+        trend.add(1_000 * second, free(900 - 100 * second));
+        trend.shortage() > 0
+    });
+    assert_eq!(short, Some(7));
     // Standing still at little is no shortage, below the reserve it is.
     let mut still = Trend::new();
     still.add(0, free(70));
@@ -154,12 +152,42 @@ fn memory_is_short_before_it_is_gone() {
 #[test]
 fn a_process_that_was_expected_is_no_trend() {
     let mut trend = Trend::new();
-    trend.add(0, free(900));
+    trend.add(0, free(800));
     trend.foresee(600 << 20);
-    trend.add(250, free(300));
+    for step in 1..=12 {
+        trend.add(250 * step, free(800 - 50 * step));
+    }
     assert_eq!(trend.shortage(), 0);
-    trend.add(500, free(200));
+    for step in 1..=8 {
+        trend.add(3_000 + 250 * step, free(200 - 10 * step));
+    }
     assert!(trend.shortage() > 0);
+}
+
+#[test]
+fn one_quick_allocation_is_no_trend() {
+    let mut trend = Trend::new();
+    for (step, left) in (0..).zip([900, 700, 450, 200].into_iter().chain([200; 20])) {
+        trend.add(250 * step, free(left));
+        assert_eq!(trend.shortage(), 0, "sample {step}");
+    }
+}
+
+#[test]
+fn the_reserve_is_bounded() {
+    let reserve = |total| NodeMemory { total, ..free(0) }.reserve();
+    assert_eq!(reserve(1 << 40), 2 << 30);
+    assert_eq!(reserve(4 << 30), 256 << 20);
+    assert_eq!(reserve(64 << 20), 8 << 20);
+    assert_eq!(reserve(4 << 20), 1 << 20);
+}
+
+#[test]
+fn headroom_ends_before_the_memory() {
+    assert_eq!(free(100).headroom(1, 0), 68 << 20);
+    assert_eq!(free(100).headroom(32, 0), 36 << 20);
+    assert_eq!(free(10).headroom(1, 0), 0);
+    assert_eq!(free(10).headroom(1, 100 << 20), 28 << 20);
 }
 
 #[test]

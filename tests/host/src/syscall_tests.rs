@@ -12,6 +12,7 @@
 
 mod calls;
 mod clones;
+mod fill;
 mod filter;
 mod forward;
 mod golden;

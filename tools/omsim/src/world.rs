@@ -454,6 +454,7 @@ impl World {
                 resident: self.jobs[job].resident(machine.left(job)),
                 pushed: self.jobs[job].pushed,
                 kept: false,
+                outgrows: false,
             })
             .collect();
         self.balancers[node].evict(&mut guests);
@@ -483,6 +484,8 @@ impl World {
                 has_history: false,
                 has_slot: false,
                 peak: 0,
+                growth: 0,
+                fits_home: true,
                 loses: false,
                 usage: Rates { share: 1_000, ..Rates::default() },
                 resident: it.resident(left),

@@ -56,15 +56,34 @@ vm_fault_t openmosix_charge_fault(struct vm_area_struct *vma, unsigned int flags
 bool openmosix_retry_fault(struct vm_area_struct *vma, unsigned int flags,
 			   struct openmosix_fault_space *space, vm_fault_t *result);
 
+vm_fault_t __openmosix_delay_fault(void);
+bool openmosix_lacks_memory(void);
+bool openmosix_await_memory(void);
+
+/**
+ * openmosix_delay_fault - keep a process that can migrate from taking the last memory of a node
+ * @flags: the flags of the fault
+ *
+ * Context: page fault, mmap_lock or VMA lock held for reading; may sleep for a moment.
+ * Return: 0, or the result that repeats the access after a return to user mode.
+ */
+static __always_inline vm_fault_t openmosix_delay_fault(unsigned int flags)
+{
+	if (static_branch_unlikely(&openmosix_active) && current->openmosix &&
+	    flags & FAULT_FLAG_USER && flags & FAULT_FLAG_WRITE)
+		return __openmosix_delay_fault();
+	return 0;
+}
+
 /* Evaluates @fault, and again if a saved job has lacked disk space that a record has now freed. */
 #define openmosix_guard_fault(vma, flags, fault) ({					\
 	struct openmosix_fault_space __space = {};					\
 	vm_fault_t __result;								\
 											\
 	do {										\
-		__result = 0;								\
+		__result = openmosix_delay_fault(flags);				\
 		if (static_branch_unlikely(&openmosix_active) && (vma)->vm_file &&	\
-		    unlikely(READ_ONCE(current->openmosix_recorders)))			\
+		    unlikely(READ_ONCE(current->openmosix_recorders)) && !__result)	\
 			__result = openmosix_charge_fault(vma, flags, &__space);	\
 		if (!__result)								\
 			__result = openmosix_admit_fault(vma, flags, fault);		\

@@ -28,6 +28,7 @@ extern const struct file_operations openmosix_lock_fops;
 extern const struct file_operations openmosix_migfilter_fops;
 extern const struct file_operations openmosix_mignodes_fops;
 extern const struct file_operations openmosix_migpolicy_fops;
+extern const struct file_operations openmosix_resources_fops;
 
 /* Entries for the /proc/PID table in fs/proc/base.c. */
 #define OPENMOSIX_PROC_PID						\
@@ -44,7 +45,8 @@ extern const struct file_operations openmosix_migpolicy_fops;
 	REG("lock",	 S_IRUGO|S_IWUSR, openmosix_lock_fops),		\
 	REG("migfilter", S_IRUGO|S_IWUSR, openmosix_migfilter_fops),	\
 	REG("mignodes",	 S_IRUGO|S_IWUSR, openmosix_mignodes_fops),	\
-	REG("migpolicy", S_IRUGO|S_IWUSR, openmosix_migpolicy_fops),
+	REG("migpolicy", S_IRUGO|S_IWUSR, openmosix_migpolicy_fops),	\
+	REG("resources", S_IRUGO|S_IWUSR, openmosix_resources_fops),
 
 #else /* !CONFIG_OPENMOSIX */
 

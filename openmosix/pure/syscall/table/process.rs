@@ -136,7 +136,7 @@ pub(super) const CALLS: &[Entry] = &[
     home(312, "kcmp", &[]),
     // A filter must also see what the guest does by itself.
     bare(317, "seccomp", HOME_FIRST),
-    bare(318, "getrandom", GUEST),
+    bare(318, "getrandom", GUEST).does(CallOp::Random),
     bare(334, "rseq", depends(Choice::Rseq)),
     bare(471, "rseq_slice_yield", GUEST),
     // Called by trampolines that a tracer of home's put into the program.

@@ -82,6 +82,8 @@ pub(super) fn process(pid: u32, at: usize) -> ProcessView<'static> {
         },
         resident: 10 << 20,
         peak: 0,
+        growth: 0,
+        fits_home: true,
         rules: RulesView::default(),
         pushed: None,
     }

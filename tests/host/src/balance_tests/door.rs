@@ -254,10 +254,12 @@ fn what_a_guest_does_not_need_hides_nothing() {
     // All of it was pages of files that are here anyway.
     node.own.sample(250, &sample(0));
     assert_eq!(node.own.shortage(), 0);
-    // Somebody else takes 2 GiB in a second.
+    // Another program takes 1 GiB a second.
     let mut hog = sample(0);
-    hog.memory.free -= GIB / 2;
-    node.own.sample(500, &hog);
+    for now in (500..).step_by(250).take(9) {
+        hog.memory.free -= GIB / 4;
+        node.own.sample(now, &hog);
+    }
     assert!(node.own.shortage() > 0);
 }
 

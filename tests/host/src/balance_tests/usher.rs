@@ -147,6 +147,7 @@ fn guests(sizes: &[u64]) -> Vec<GuestLoad> {
             resident: *resident,
             pushed: None,
             kept: false,
+            outgrows: false,
         })
         .collect()
 }

@@ -38,15 +38,15 @@ use crate::wire::{
     journal::{Journal, Writes},
     life::{
         Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
-        Stale, Usage,
+        Stale, Starved, Usage,
     },
     pages::{
-        Bytes, Done, Fetch, FetchFile, FetchShared, FileRef, NoPage, NoPageCause, Pages, Peek,
-        Poke, Terminate, UsageRequest, Zeros,
+        Bytes, CancelMemory, Done, EvictRefused, Fetch, FetchFile, FetchShared, FileRef, NoPage,
+        NoPageCause, Pages, Peek, Poke, Terminate, UsageRequest, Zeros,
     },
     prepare::{
-        Abort, Clock, ClockRequest, Commit, Committed, EarlyJoin, Join, Prepare, PrepareFlag,
-        Ready, Reason, Refused,
+        Abort, Allocate, Clock, ClockRequest, Commit, Committed, EarlyJoin, Join, Prepare,
+        PrepareFlag, Ready, Reason, Refused,
     },
     seccomp::{FilterQuery, FilterReply},
 };
@@ -118,7 +118,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::HostName => encode(&HostName::new(b"node-1.example").unwrap()),
         Kind::Gossip => encode(&Gossip {
             flags: GossipFlag::Ask.into(),
-            vectors: Records::new(&count(9, 224)).unwrap(),
+            vectors: Records::new(&count(9, 248)).unwrap(),
         }),
         Kind::Prepare => encode(&Prepare {
             kernel: array(0x10),
@@ -146,7 +146,9 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
                 realtime: -3,
             },
             delay_ns: 4,
+            commit_limit: 5,
         }),
+        Kind::Allocate => encode(&Allocate { bytes: 1, cpus: 2 }),
         Kind::Refused => encode(&Refused {
             reason: Reason::Memory.into(),
             text: b"512 MiB are too many",
@@ -361,6 +363,7 @@ fn recall(kind: Kind) -> Vec<u8> {
         Kind::Usage => encode(&Usage {
             cpu_ns: 7,
             resident: 8,
+            needed: 14,
             peak: 9,
             minor_faults: 10,
             major_faults: 11,
@@ -374,7 +377,9 @@ fn recall(kind: Kind) -> Vec<u8> {
         Kind::Kill => encode(&Kill {}),
         Kind::Evict => encode(&Evict {
             why: Reason::Expel.into(),
+            needed: 1,
         }),
+        Kind::Starved => encode(&Starved {}),
         Kind::Fault => encode(&Fault {
             info: array(0x30),
             cpu_ns: 10,
@@ -399,6 +404,8 @@ fn memory_and_files(kind: Kind) -> Vec<u8> {
             touched: 1,
         }),
         Kind::Terminate => encode(&Terminate {}),
+        Kind::EvictRefused => encode(&EvictRefused {}),
+        Kind::CancelMemory => encode(&CancelMemory {}),
         Kind::FetchFile => encode(&FetchFile {
             addr: 0x7fff_0000_0000,
             count: 16,

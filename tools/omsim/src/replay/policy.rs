@@ -121,6 +121,8 @@ impl Replay<'_> {
             usage: Rates { share: 1_000, calls: rate(calls), bytes: rate(bytes), ..<_>::default() },
             resident: self.resident(process),
             peak: history.peak(),
+            growth: 0,
+            fits_home: true,
             rules: RulesView::default(),
             pushed: None,
         }

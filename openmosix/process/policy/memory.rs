@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! The size of a process, as it decides whether the process can return home, or stay there.
+
+use crate::{
+    balance::{
+        decision::Why,
+        usher::Push, //
+    },
+    cluster::{
+        self,
+        settings::BalancePolicy, //
+    },
+    process::Process,
+    room,
+    sys::{
+        machine::now_ms,
+        mm::AddressSpace, //
+    },
+};
+
+/// Milliseconds without a lack of memory after which the next one is a new shortage.
+const SHORTAGE_GAP_MS: u64 = 30_000;
+
+impl Process {
+    /// Records the bytes that the guest would bring to its next node.
+    pub(crate) fn set_needed(&self, bytes: u64) {
+        self.inner.lock().placing.needed = bytes;
+    }
+
+    /// Returns the size of a process that is away, if its home node has no room for it now.
+    pub(crate) fn too_large_for_home(&self) -> Option<u64> {
+        let inner = self.inner.lock();
+        let needed = (inner.node != 0).then_some(inner.placing.needed);
+        drop(inner);
+        needed.filter(|bytes| !room::fits_home(*bytes))
+    }
+
+    /// Returns whether the process is at home, or could return there now.
+    pub(crate) fn fits_home(&self) -> bool {
+        self.too_large_for_home().is_none()
+    }
+
+    /// Returns whether the process relies on the memory of the cluster: it has been on another
+    /// node, or has declared its needs. Any other process meets the OOM killer as on stock Linux.
+    pub(crate) fn may_outgrow_home(&self) -> bool {
+        let inner = self.inner.lock();
+        let rules = &inner.placing.rules;
+        (inner.migrations > 0 || rules.job.is_some()) && !rules.locked
+    }
+
+    /// Asks the balancer to move the current process, which lacks memory at home. Returns whether
+    /// the process should wait for that.
+    pub(crate) fn request_escape(&self) -> bool {
+        let size = AddressSpace::current().map_or(0, |mm| mm.resident());
+        let is_balanced =
+            cluster::id_self().is_some() && cluster::settings().policy != BalancePolicy::Off;
+        if !is_balanced || size < cluster::memory().reserve() {
+            return false;
+        }
+        let now_ms = now_ms();
+        let placing = &mut self.inner.lock().placing;
+        let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < SHORTAGE_GAP_MS;
+        if placing.eviction.filter(is_recent).is_none() {
+            placing.escape = None;
+        }
+        placing.push(Why::Oom, now_ms);
+        let escape = placing.escape.get_or_insert(Push::new(Why::Oom, now_ms));
+        !escape.has_failed(now_ms)
+    }
+}
