@@ -9,7 +9,15 @@ from clustertest.scenario import scenario
 from fixtures.members import ADMIN, switched
 
 COMMAND = "openmosix selftest"
-CHECKS = ["monotonic", "boottime", "realtime", "tls", "anonymous", "stack"]
+CHECKS = ["monotonic", "boottime", "realtime", "tls", "anonymous", "stack", "file", "general"]
+# The vector checks from the widest down, with the flags that each requires.
+VECTORS = {"avx512": {"avx512bw", "avx512cd", "avx512dq", "avx512f", "avx512vl"}, "avx2": {"avx2"}, "sse2": set()}
+
+
+def expected_checks(home, peer):
+    """Return the names of the checks that run between two nodes."""
+    flags = set(home.read("/proc/cpuinfo").split()) & set(peer.read("/proc/cpuinfo").split())
+    return [*CHECKS, next(name for name, required in VECTORS.items() if required <= flags)]
 
 
 def selftest(home, status, *args):
@@ -40,7 +48,7 @@ def text(cluster):
         r"  round trip +\d.*",
         r"  link out +[\d.]+ \w+/s .*",
         r"  link back +[\d.]+ \w+/s .*",
-        *(rf"  {name} +ok\b.*" for name in CHECKS),
+        *(rf"  {name} +ok\b.*" for number in peers for name in expected_checks(home, cluster[number])),
         f"nodes: {len(peers)} passed, 0 failed, 0 not tested",
     ])
 
@@ -53,7 +61,7 @@ def as_json(cluster):
     expect("results", [(2, "passed")], [(it["id"], it["result"]) for it in peers], 1, COMMAND)
     peer = peers[0]
     checks = {it["name"]: it["passed"] for it in peer["checks"]}
-    expect("checks", dict.fromkeys(CHECKS, True), checks, 1, COMMAND)
+    expect("checks", dict.fromkeys(expected_checks(home, cluster[2]), True), checks, 1, COMMAND)
     vendor = re.search(r"vendor_id\s*: (\S+)", cluster[2].read("/proc/cpuinfo")).group(1)
     expect("vendor", vendor, peer["processor"]["model"]["vendor"], 1, COMMAND)
     count = int(home.read("/proc/hpc/nodes/2/CPUs"))

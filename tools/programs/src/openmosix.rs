@@ -96,10 +96,14 @@ enum Word {
     Level(LevelOptions),
     /// Test migration to other nodes, and print the results for a bug report
     ///
-    /// Migrates a short probe to each node and back. The probe checks its thread-local storage,
-    /// clocks and memory. The report also shows the versions, each node's processor, the round trip
-    /// of a forwarded system call and the link rate. It contains host names, but no addresses or
-    /// keys. Any user can run the test.
+    /// Migrates a short probe to each node and back. The probe checks its clocks, thread-local
+    /// storage, memory, a private file mapping, and its general and vector registers. The vector
+    /// check is named after the width that ran: sse2, avx2 or avx512. Other registers, such as
+    /// those of x87, MXCSR and the AVX-512 masks, are not checked.
+    ///
+    /// The report also shows the versions, each node's processor, the round trip of a forwarded
+    /// system call and the link rate. It contains host names, but no addresses or keys. Any user
+    /// can run the test.
     ///
     /// A node that is down or refuses the probe is listed with the reason and the remedy. The exit
     /// status is 0 only if at least one node was tested and no check failed.

@@ -10,6 +10,7 @@ mod probe;
 mod processor;
 mod refusal;
 mod report;
+mod spinner;
 mod supervisor;
 
 use std::process::Command;
@@ -111,7 +112,7 @@ fn describe(system: &System, node: &Node) -> Machine {
 type Verdict = std::result::Result<String, String>;
 
 /// Returns word `index` of the pseudo-random pattern `seed`.
-fn pattern(seed: u64, index: usize) -> u64 {
+const fn pattern(seed: u64, index: usize) -> u64 {
     let word = (index as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(seed);
     let word = (word ^ (word >> 31)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     word ^ (word >> 29)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! The process that migrates. It has one thread, because only the main thread of a process waits
-//! for the migration that it requests.
+//! The process that migrates. Its main thread requests the migrations, because only that thread
+//! waits for them.
 
 use std::fs;
 use std::io;
@@ -9,12 +9,14 @@ use std::time::Instant;
 use mosix::migration::Move;
 use mosix::system::write_once;
 use mosix::{Error, Place, System};
+use registers::Vectors;
 use serde::{Deserialize, Serialize};
 
 use super::clocks::{self, Comparison, Readings};
-use super::memory::{Memory, STACK_BYTES};
-use super::processor::Model;
+use super::memory::{self, Memory, STACK_BYTES};
+use super::processor::{self, Model};
 use super::report::{Check, RoundTrip, Transfer};
+use super::spinner::Spinner;
 use super::{Verdict, refusal};
 use crate::output::print;
 
@@ -62,7 +64,7 @@ impl From<io::Error> for Stop {
 /// Runs all checks between home and `node`.
 pub fn run(system: &System, node: u16) -> mosix::Result<()> {
     let mut probe = Probe { system, node, seed: 0, round_trip_ns: 0 };
-    let result = probe.check_state();
+    let result = probe.check_state().and_then(|()| probe.check_registers());
     send(&Message::End(result))
 }
 
@@ -106,7 +108,8 @@ impl Probe<'_> {
     /// Migrates to the node and back, and checks the state of the process on both arrivals.
     fn check_state(&mut self) -> Result<(), Stop> {
         let mut stack = [0; STACK_BYTES];
-        let mut memory = Memory::new(&mut stack);
+        let mut file = memory::file_pages();
+        let mut memory = Memory::new(&mut stack, &mut file);
         for place in [Place::Node(self.node), Place::Home] {
             self.seed += 1;
             memory.fill(self.seed);
@@ -125,6 +128,25 @@ impl Probe<'_> {
             send_verdicts(place, readings.verify(self.round_trip_ns))?;
             begin(&format!("checking memory at {place}"))?;
             send_verdicts(place, memory.verify(self.seed))?;
+        }
+        Ok(())
+    }
+
+    /// Makes a second trip with a busy thread, which would distort the measurements of the first.
+    fn check_registers(&self) -> Result<(), Stop> {
+        begin("starting the register check")?;
+        // An instruction that the node lacks would return the probe home.
+        let level = processor::level(&processor::features(self.system, self.node));
+        let spinner = Spinner::start(Vectors::widest(level.unwrap_or(usize::MAX)))?;
+        let places = [Place::Node(self.node), Place::Home];
+        for (index, place) in places.into_iter().enumerate() {
+            spinner.during(index, || self.migrate(place))?;
+            begin(&format!("checking the registers at {place}"))?;
+            // The loop must have continued there.
+            self.require_at(place)?;
+        }
+        for (place, verdicts) in places.into_iter().zip(spinner.finish()) {
+            send_verdicts(place, verdicts.into())?;
         }
         Ok(())
     }

@@ -61,10 +61,19 @@ fn json_has_every_check() {
     assert_eq!(peer["processor"], report["home"]["processor"]);
     assert_eq!(peer["inbound"]["bytes_per_second"], 100 << 20);
     let checks = peer["checks"].as_array().unwrap();
-    let all = "monotonic boottime realtime tls anonymous stack";
-    for name in all.split(' ') {
+    let all = "monotonic boottime realtime tls anonymous stack file general";
+    for name in all.split(' ').chain([registers::Vectors::widest(4).name()]) {
         assert!(checks.iter().any(|it| it["name"] == name && it["passed"] == true), "{name}");
     }
+}
+
+#[test]
+fn the_vector_check_uses_only_features_of_the_node() {
+    let tree = accepting();
+    tree.write("proc/hpc/nodes/2/processor", "features: sse sse2\n");
+    let ended = run(&tree, &["2"]);
+    assert_report(&ended, 0, &["\n  sse2        ok  16 registers of 128 bits\n"]);
+    assert!(!ended.out.contains("  avx"), "{}", ended.out);
 }
 
 #[test]
