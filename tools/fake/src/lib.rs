@@ -77,6 +77,8 @@ impl Tree {
             ("root", "0"),
             ("speed", "10000"),
             ("maxguests", "0"),
+            ("maxsleep", "0"),
+            ("sleep", "0"),
             ("loadlimit", "0"),
             ("llimitmode", "0"),
             ("cpulimit", "0"),

@@ -26,7 +26,7 @@ const LOOK: Duration = Duration::from_millis(200);
 const DRAIN_SWITCHES: [(&str, u16); 2] = [("admin/block", 16), ("admin/lstay", 8)];
 
 /// The status flag of a node that is sending its guests away.
-const EXPEL: u16 = 128;
+pub(crate) const EXPEL: u16 = 128;
 
 /// Who leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl fmt::Display for Left {
 pub enum Report {
     /// The number of remaining processes has changed.
     Remaining(Left),
-    /// A process fits nowhere else.
+    /// Processes cannot leave their node.
     Stranded(Stranded),
 }
 
@@ -168,6 +168,9 @@ impl System {
     /// Take guests again, and let own processes go, unless the configuration says otherwise.
     pub fn resume(&self) -> Result<()> {
         self.require_root()?;
+        if self.is_prepared_for_sleep() {
+            self.wake()?;
+        }
         let conf = self.conf(None)?;
         for name in ["block", "lstay"] {
             let configured = conf.settings.iter().find(|(setting, _)| setting.name == name);
@@ -177,8 +180,7 @@ impl System {
         Ok(())
     }
 
-    /// Starts `leave`, and waits at most `limit` for its end. `tell` gets each process that fits
-    /// nowhere else once.
+    /// Starts `leave`, and waits at most `limit` for its end. `tell` gets each obstacle once.
     pub fn leave(
         &self,
         leave: Leave,

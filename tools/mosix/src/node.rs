@@ -104,11 +104,14 @@ pub struct Node {
     /// The name of its host, if it has told one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// Whether it has announced its sleep and has not woken.
+    #[serde(skip_serializing_if = "is_no")]
+    pub asleep: bool,
 }
 
-/// Encryption is not worth a word.
-fn is_no(plain: &bool) -> bool {
-    !plain
+/// Flags that are rarely set appear only if they are.
+fn is_no(flag: &bool) -> bool {
+    !flag
 }
 
 impl System {
@@ -146,6 +149,7 @@ impl System {
             fits: self.fact(id, status, "fits")?,
             plain: self.fact(id, status, "plain")? == Some(1),
             name: self.name(id),
+            asleep: self.is_asleep(id),
         })
     }
 

@@ -30,6 +30,8 @@ pub struct Overview {
     pub warnings: Vec<Warning>,
     /// The settings that keep processes at home.
     pub notes: Vec<Warning>,
+    /// The other nodes that are asleep.
+    pub asleep: Vec<u16>,
 }
 
 /// Something that is wrong.
@@ -64,6 +66,10 @@ impl System {
         for node in nodes.iter().filter(|node| Some(node.id) != id) {
             let who = names.node(node.id);
             match node.fits.as_deref() {
+                _ if node.asleep => {
+                    let Warning { what, cure } = self.sleep_warning(node.id, &who);
+                    warn(what, &cure);
+                }
                 _ if !node.up => warn(
                     format!("{who} is unreachable at {}", node.address),
                     "check that the machine is up and that openMosix is running on it",
@@ -87,13 +93,16 @@ impl System {
                 "run 'sudo hostnamectl set-hostname NAME' on all but one of these nodes",
             );
         }
-        if drained && id.is_some() {
+        if self.has_announced_sleep() {
+            warn("this node has announced a sleep, but is awake".into(), "sudo openmosix wake");
+        } else if drained && id.is_some() {
             warn(
                 "this node is drained: it accepts no guests and keeps its processes at home".into(),
                 "sudo openmosix resume",
             );
         }
         let up = nodes.iter().filter(|node| node.up);
+        let asleep = nodes.iter().filter(|node| node.asleep && Some(node.id) != id);
         Ok(Overview {
             id,
             name: id.and_then(|id| self.name(id)),
@@ -105,6 +114,26 @@ impl System {
             drained,
             warnings,
             notes: id.map_or(vec![], |_| self.placement_notes(drained)),
+            asleep: asleep.map(|node| node.id).collect(),
         })
+    }
+
+    /// Describes the sleeping node `id`, which is called `who`.
+    fn sleep_warning(&self, id: u16, who: &str) -> Warning {
+        let guests = self.guests().unwrap_or_default();
+        let waiting = match guests.iter().filter(|guest| guest.home == id).count() {
+            0 => {
+                let cure = "it rejoins the cluster when it wakes".into();
+                return Warning { what: format!("{who} is asleep"), cure };
+            }
+            1 => "its guest here waits".into(),
+            count => format!("its {count} guests here wait"),
+        };
+        Warning {
+            what: format!("{who} is asleep; {waiting} for it and cannot leave"),
+            cure: "wake it before you shut this node down; 'sudo mosctl maxsleep TIME' kills \
+                   guests that have waited longer"
+                .into(),
+        }
     }
 }

@@ -8,6 +8,7 @@ use std::io::ErrorKind;
 use crate::error::{Error, Result};
 use crate::export;
 use crate::nodes::Nodes;
+use crate::period;
 use crate::system::System;
 
 /// One setting.
@@ -35,6 +36,8 @@ enum Kind {
     Export,
     /// `all`, `none`, or a list of nodes.
     Nodes,
+    /// A time limit; the kernel's seconds, or 0 for none.
+    Period,
 }
 
 /// Whose load a limit is about.
@@ -104,6 +107,12 @@ pub const ALL: &[Setting] = &[
         "0",
         "maximum number of guests; 0 is the kernel default",
         Kind::Number(0, 65_535),
+    ),
+    Setting::new(
+        "maxsleep",
+        "0",
+        "time that guests wait for a sleeping home node, such as 30m, 8h or unlimited",
+        Kind::Period,
     ),
     Setting::new(
         "loadlimit",
@@ -187,6 +196,11 @@ impl Setting {
                 })
             }
             Kind::Export => export::parse(text),
+            Kind::Period => period::parse(text).map(|it| it.to_string()).ok_or_else(|| {
+                format!(
+                    "{name} must be unlimited or a time such as 90s, 30m, 8h or 2d, not '{text}'"
+                )
+            }),
             Kind::Nodes => parse_nodes(text).ok_or_else(|| {
                 format!("{name} must be all, none or node numbers such as 1,3-5, not '{text}'")
             }),
@@ -202,6 +216,7 @@ impl Setting {
                 .iter()
                 .find(|(_, it)| *it == kernel)
                 .map_or(kernel.into(), |(word, _)| word.to_string()),
+            (Kind::Period, _) => kernel.parse().map_or_else(|_| kernel.into(), period::format),
             _ => kernel.into(),
         }
     }

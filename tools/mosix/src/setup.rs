@@ -147,6 +147,8 @@ impl System {
         match self.set(setting, value) {
             // A kernel without the cache forwards every lookup, which is safe for every value.
             Err(Error::Missing(_)) if setting.name == "cache" => Ok(()),
+            // On an older kernel, guests never wait longer than the lowest limit.
+            Err(Error::Missing(_)) if setting.name == "maxsleep" => Ok(()),
             // A kernel without oMFS shares no files.
             Err(Error::Missing(_)) if setting.name == sharing::TRUST && !self.has_omfs() => Ok(()),
             result => result,
@@ -210,6 +212,18 @@ mod tests {
         tree.write("proc/hpc/admin/block", "1\n");
         assert_eq!(apply("main", ""), ["maxguests"]);
         assert_eq!(value("block"), "1\n", "a setting is reset only once");
+    }
+
+    #[test]
+    fn maxsleep_is_applied_if_the_kernel_has_it() {
+        let tree = Tree::cluster();
+        let system = System::at(tree.root());
+        let conf = Conf::parse("maxsleep = 8 hours").unwrap();
+        system.apply_settings(&conf).unwrap();
+        assert_eq!(tree.read("proc/hpc/admin/maxsleep"), "28800\n");
+        tree.remove("proc/hpc/admin/maxsleep");
+        system.apply_settings(&conf).unwrap();
+        system.apply_settings(&Conf::default()).unwrap();
     }
 
     #[test]

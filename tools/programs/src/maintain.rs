@@ -34,6 +34,7 @@ pub fn run(system: &System) -> Result<()> {
         });
         let (mut inhibitor, mut due) = (None, Instant::now());
         repeat(TICK, || {
+            // Processes that are away survive a sleep, but stall at their next forwarded call.
             if system.left()? == Left::default() {
                 (inhibitor, due) = (None, Instant::now());
             } else if !inhibitor.as_mut().is_some_and(Inhibitor::is_held) && Instant::now() >= due {

@@ -80,7 +80,8 @@ enum Word {
     Guests(Format),
     /// Refuse new guests (block), migrate all guests away, and wait for completion
     ///
-    /// A guest that fits on no other node keeps running here, and is named on standard error.
+    /// A guest that fits on no other node keeps running here, and is named on standard error. So is
+    /// a home node that is asleep, whose guests cannot leave until it wakes.
     Expel(Waiting),
     /// Keep local processes at home (lstay), recall them all, and wait for completion
     ///
@@ -194,6 +195,14 @@ enum Word {
         #[arg(value_name = "MAX")]
         most: Option<String>,
     },
+    /// Show or set how long guests wait for a sleeping home node before they are killed
+    ///
+    /// The default is unlimited. Guests always wait at least 100 seconds, as in any outage. A new
+    /// limit also applies to home nodes that are already asleep.
+    Maxsleep {
+        /// Seconds, a time such as 30m, 8h or 2d, or "unlimited" (also 0)
+        time: Vec<String>,
+    },
     /// Show or set the load balancing policy: off, on, or exec (place every program at exec)
     Balance {
         /// off, on or exec
@@ -286,7 +295,7 @@ enum Whose {
 }
 
 impl Waiting {
-    /// Runs `expel` or `bring`, and names the processes that fit nowhere else.
+    /// Runs `expel` or `bring`, and names the processes that cannot move.
     fn leave(self, system: &System, leave: Leave) -> Result<()> {
         system.leave(leave, self.timeout, |process| say("mosctl", process))
     }
@@ -358,6 +367,9 @@ impl Program for Mosctl {
             Word::Loadlimit(it) => steer::limit(system, "loadlimit", "llimitmode", it),
             Word::Cpulimit(it) => steer::limit(system, "cpulimit", "climitmode", it),
             Word::Maxguests { most } => steer::get_or_set(system, "maxguests", most),
+            Word::Maxsleep { time } => {
+                steer::get_or_set(system, "maxsleep", (!time.is_empty()).then(|| time.join(" ")))
+            }
             Word::Balance { policy } => steer::get_or_set(system, "balance", policy),
             Word::Apply { file, check } => steer::apply(system, file.as_ref(), check),
             Word::Where { pid } => explain::place(system, pid),

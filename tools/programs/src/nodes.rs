@@ -15,7 +15,8 @@ const LEGEND: [&str; 12] = [
 /// The state of a node in words, and whether its link is not encrypted.
 fn status(node: &Node) -> String {
     let plain = node.plain.then_some("plain");
-    node.status.names().into_iter().chain(plain).collect::<Vec<_>>().join(",")
+    let asleep = node.asleep.then_some("asleep");
+    node.status.names().into_iter().chain(plain).chain(asleep).collect::<Vec<_>>().join(",")
 }
 
 /// A row for each node; loads by the yardstick. Names come last, if the kernel tells any.

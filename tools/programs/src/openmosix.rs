@@ -118,6 +118,23 @@ enum Word {
     },
     /// Accept guests again and allow local processes to migrate
     Resume,
+    /// Prepare this node for suspend or hibernation (run by openmosix-sleep.service)
+    ///
+    /// Announces the sleep to the other nodes and migrates all guests away. Local processes stay on
+    /// the nodes where they run, and wait there for this node when they next need it. If the
+    /// announcement fails or the kernel does not support it, they are recalled as by drain.
+    ///
+    /// This command does not suspend the machine. It does nothing while openMosix is off.
+    Sleep {
+        /// Stop waiting after SECONDS, as Ctrl-C does; the migrations continue
+        #[arg(short, long, value_name = "SECONDS", value_parser = seconds)]
+        timeout: Option<Duration>,
+    },
+    /// Undo sleep (run by openmosix-sleep.service)
+    ///
+    /// Withdraws the announcement, and restores block and lstay to their values before "openmosix
+    /// sleep". A node that was drained stays drained.
+    Wake,
     /// Keep users and addresses current, and inhibit sleep (run by openmosix-maintain.service)
     ///
     /// Runs until it is terminated. Tells the kernel of changes to /etc/passwd, looks the
@@ -151,6 +168,8 @@ impl Program for Openmosix {
             Word::Selftest(options) => options.run(system),
             Word::Drain { timeout, format } => drain(system, timeout, &format),
             Word::Resume => system.resume(),
+            Word::Sleep { timeout } => system.sleep(timeout, |message| say("openmosix", message)),
+            Word::Wake => system.wake(),
             Word::Maintain => maintain::run(system),
         }
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! Processes that cannot leave or return, because no node has room for them.
+//! Processes that cannot leave or return, because no node has room or their home is asleep.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt::{self, Write};
 use std::time::{Duration, Instant};
 
@@ -14,9 +14,48 @@ use crate::system::System;
 /// The time between two searches, each of which reads a file of every process.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// Processes that cannot leave their current node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stranded(Cause);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Cause {
+    NoRoom(Oversized),
+    /// All guests of one home.
+    HomeAsleep {
+        home: u16,
+        label: String,
+        guests: usize,
+    },
+}
+
+impl Stranded {
+    /// Returns the home node and, for a single process, its PID there.
+    fn key(&self) -> (u16, Option<u32>) {
+        match &self.0 {
+            Cause::NoRoom(process) => (process.home, Some(process.pid)),
+            Cause::HomeAsleep { home, .. } => (*home, None),
+        }
+    }
+}
+
+impl fmt::Display for Stranded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Cause::NoRoom(process) => process.fmt(f),
+            Cause::HomeAsleep { label, guests, .. } => write!(
+                f,
+                "{label} is asleep, so {} cannot leave; wake that node, because a shutdown of \
+                 this one kills its guests",
+                if *guests == 1 { "its guest".into() } else { format!("its {guests} guests") }
+            ),
+        }
+    }
+}
+
 /// A process that fits nowhere but on its current node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stranded {
+struct Oversized {
     home: u16,
     /// The PID on the home node.
     pid: u32,
@@ -27,7 +66,7 @@ pub struct Stranded {
     away_on: Option<u16>,
 }
 
-impl fmt::Display for Stranded {
+impl fmt::Display for Oversized {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { home, pid, .. } = self;
         // The owner of the process chooses the name, and root reads it on a terminal.
@@ -46,8 +85,8 @@ impl fmt::Display for Stranded {
 }
 
 impl System {
-    /// Returns the processes that hold up `leave` for lack of room. Processes that cannot be read,
-    /// for example because they have just ended, are omitted.
+    /// Returns the processes that hold up `leave`. Processes that cannot be read, for example
+    /// because they have just ended, are omitted.
     pub(super) fn stranded(&self, leave: Leave) -> Vec<Stranded> {
         match leave {
             Leave::Expel => self.stranded_guests(),
@@ -60,18 +99,27 @@ impl System {
 
     fn stranded_guests(&self) -> Vec<Stranded> {
         let mut guests = self.guests().unwrap_or_default();
+        let mut asleep = BTreeMap::<u16, usize>::new();
+        for guest in guests.extract_if(.., |guest| self.is_asleep(guest.home)) {
+            *asleep.entry(guest.home).or_default() += 1;
+        }
+        let asleep = asleep.into_iter().map(|(home, guests)| Cause::HomeAsleep {
+            home,
+            label: self.names().node(home),
+            guests,
+        });
         guests.retain(|guest| {
             let eviction = self.read_hpc(format!("remote/{}/eviction", guest.pid));
             eviction.is_ok_and(|text| text.ends_with(" nowhere"))
         });
-        let stranded = guests.into_iter().map(|guest| Stranded {
+        let oversized = guests.into_iter().map(|guest| Oversized {
             home: guest.home,
             pid: guest.home_pid,
             name: guest.comm,
             size: guest.stats.resident,
             away_on: None,
         });
-        stranded.collect()
+        asleep.chain(oversized.map(Cause::NoRoom)).map(Stranded).collect()
     }
 
     fn stranded_away(&self, pid: u32) -> Option<Stranded> {
@@ -79,7 +127,7 @@ impl System {
         let Place::Node(node) = process.place().ok()? else { return None };
         let size = process.account().ok()?.too_large_for_home?;
         let (home, name) = (self.me().ok()??, process.name().ok()?);
-        Some(Stranded { home, pid, name, size, away_on: Some(node) })
+        Some(Stranded(Cause::NoRoom(Oversized { home, pid, name, size, away_on: Some(node) })))
     }
 }
 
@@ -87,7 +135,7 @@ impl System {
 pub(super) struct Watch<'a> {
     system: &'a System,
     leaves: &'a [Leave],
-    reported: HashSet<(u16, u32)>,
+    reported: HashSet<(u16, Option<u32>)>,
     searched: Option<Instant>,
 }
 
@@ -107,7 +155,7 @@ impl<'a> Watch<'a> {
             return Vec::new();
         }
         let mut found = self.all();
-        found.retain(|process| self.reported.insert((process.home, process.pid)));
+        found.retain(|stranded| self.reported.insert(stranded.key()));
         self.searched = Some(Instant::now());
         found
     }
@@ -151,6 +199,22 @@ mod tests {
         watch.searched = None;
         assert_eq!(watch.newly_stranded(), []);
         assert_eq!(watch.error("left".into()).to_string(), format!("left\n  {line}"));
+    }
+
+    #[test]
+    fn the_guests_of_a_sleeping_home_are_reported_together() {
+        let tree = Tree::cluster();
+        for (pid, home) in [(97, 2), (98, 3), (99, 3)] {
+            tree.guest(pid, home, &format!("12{pid} xz"));
+        }
+        tree.write("proc/hpc/remote/99/eviction", "expel nowhere\n");
+        tree.write("proc/hpc/nodes/3/asleep", "1\n");
+        let system = System::at(tree.root());
+        let line = "\n  node 3 is asleep, so its 2 guests cannot leave; wake that node, because a \
+            shutdown of this one kills its guests";
+        let error = system.leave(Leave::Expel, None, |_| ()).unwrap_err().to_string();
+        assert_eq!(error, format!("1 guest is still here{line}"));
+        assert!(system.drain(None, || false, |_| ()).unwrap_err().to_string().ends_with(line));
     }
 
     #[test]

@@ -35,7 +35,9 @@ pub fn whois(system: &System, name: Option<&str>) -> Result<()> {
 
 /// Up or down, and the switches.
 pub fn status(system: &System, id: Option<u16>) -> Result<()> {
-    let names = system.status(or_this(system, id)?)?.names();
+    let id = or_this(system, id)?;
+    let mut names = system.status(id)?.names();
+    names.extend(system.is_asleep(id).then_some("asleep"));
     print(&format!("{}\n", names.join(" ")))
 }
 

@@ -21,6 +21,7 @@ mod resources;
 mod selftest;
 mod setpe;
 mod showmap;
+mod sleep;
 mod terminal;
 mod unread;
 mod wide;

@@ -307,7 +307,7 @@ fn settings() {
     assert_eq!(mosctl(&tree, &["balance"]).data(), "exec\n");
 
     let table = mosctl(&tree, &["gettune"]).data();
-    assert!(table.contains("\nllimitmode     guests load that loadlimit counts: "), "{table}");
+    assert!(table.contains("\nllimitmode        guests load that loadlimit counts: "), "{table}");
     let json = mosctl(&tree, &["settings", "-j=short"]).data();
     assert!(json.contains(r#"{"name":"maxguests","value":"3","meaning":""#), "{json}");
 }
