@@ -52,6 +52,7 @@ impl Tree {
             tree.write(&file("address"), &format!("10.0.0.{id}\n"));
             tree.write(&file("speed"), "10000\n");
             tree.write(&file("CPUs"), "4\n");
+            tree.write(&file("cores"), "4\n");
             tree.write(&file("mem"), "1073741824\n");
             tree.write(&file("tmem"), "2147483648\n");
             tree.write(&file("rmem"), "536870912\n");
@@ -76,6 +77,8 @@ impl Tree {
             ("balance", "on"),
             ("root", "0"),
             ("speed", "10000"),
+            ("offload", "0"),
+            ("exemptremote", "0"),
             ("maxguests", "0"),
             ("maxsleep", "0"),
             ("sleep", "0"),
@@ -118,6 +121,13 @@ impl Tree {
         self.write(&file("identity"), &format!("{identity}\n"));
         let stats = "utime=200 cutime=0 nice=0 state=R vsize=8388608 rss=256 nswap=0 cnswap=0";
         self.write(&file("stats"), &format!("{stats} age=65000\n"));
+    }
+
+    /// Adds or changes a power supply. `attributes` has the form `type=Mains online=1`.
+    pub fn power_supply(&self, name: &str, attributes: &str) {
+        for (key, value) in attributes.split(' ').filter_map(|it| it.split_once('=')) {
+            self.write(&format!("sys/class/power_supply/{name}/{key}"), &format!("{value}\n"));
+        }
     }
 
     /// Add the files by which the calling program steers itself.

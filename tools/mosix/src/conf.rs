@@ -80,7 +80,8 @@ impl Conf {
             let Some((name, value)) = line.split_once('=') else {
                 return Err(wrong(format!("expected 'name = value', found '{line}'")));
             };
-            let (name, value) = (name.trim(), value.trim());
+            let name = name.trim().to_ascii_lowercase();
+            let (name, value) = (name.as_str(), value.trim());
             if let Some((_, first)) = seen.iter().find(|(it, _)| it == name && name != "join") {
                 return Err(wrong(format!("{name} is already set on line {first}")));
             }
@@ -142,7 +143,7 @@ fn words(text: &str) -> impl Iterator<Item = String> {
 }
 
 fn truth(name: &str, value: &str) -> std::result::Result<bool, String> {
-    match value {
+    match value.to_ascii_lowercase().as_str() {
         "yes" | "on" | "true" | "1" => Ok(true),
         "no" | "off" | "false" | "0" => Ok(false),
         _ => Err(format!("{name} must be yes or no, not '{value}'")),
@@ -153,7 +154,7 @@ fn truth(name: &str, value: &str) -> std::result::Result<bool, String> {
 pub fn changed(text: &str, values: &[(&str, Option<String>)]) -> String {
     let is_kept = |line: &&str| {
         let name = line.split('=').next().unwrap_or_default().trim();
-        values.iter().all(|(changed, _)| *changed != name)
+        values.iter().all(|(changed, _)| !changed.eq_ignore_ascii_case(name))
     };
     let mut changed: String =
         text.lines().filter(is_kept).map(|line| format!("{line}\n")).collect();
@@ -214,6 +215,14 @@ mod tests {
         let values: Vec<_> =
             conf.settings.iter().map(|(it, value)| (it.name, &value[..])).collect();
         assert_eq!(values, [("stay", "1"), ("llimitmode", "1")]);
+    }
+
+    #[test]
+    fn letter_case_matters_only_in_paths() {
+        let conf = Conf::parse("Closed = YES\nKEY = /Key\nGuests = Idle").unwrap();
+        assert_eq!(conf, Conf::parse("closed=yes\nkey=/Key\nguests=idle").unwrap());
+        assert_eq!(conf.key, Some("/Key".into()));
+        assert_eq!(changed("ID = 7\n", &[("id", Some("8".into()))]), "id = 8\n");
     }
 
     #[test]

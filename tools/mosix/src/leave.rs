@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use crate::error::{Error, Result};
+use crate::owner::Switches;
 use crate::system::{System, write_once};
 pub use stranded::Stranded;
 use stranded::Watch;
@@ -113,6 +114,7 @@ impl System {
 
         self.require_root()?;
         self.me()?.ok_or(Error::Off)?;
+        self.take_over_expel()?;
         let (mut watch, ends) = (Watch::new(self, &BOTH), self.request(&BOTH));
         let (start, mut told, mut waiting) = (Instant::now(), None, BOTH.len());
         while waiting > 0 {
@@ -146,23 +148,31 @@ impl System {
     /// Runs `work`, and then restores the switches that a drain sets. That cancels a drain that
     /// `work` has begun. If it switches the node off, the other nodes remember the restored switches.
     pub fn keeping_switches(&self, work: impl FnOnce() -> Result<()>) -> Result<()> {
-        let status = format!("nodes/{}/status", self.me()?.ok_or(Error::Off)?);
-        let was_draining = self.number_hpc::<u16>(&status)? & EXPEL != 0;
+        self.me()?.ok_or(Error::Off)?;
+        let Switches { block, expel: was_draining } = self.requested_switches()?;
+        let lstay = self.number_hpc::<u8>("admin/lstay")? != 0;
         let (mut saved, mut transient) = (Vec::new(), if was_draining { 0 } else { EXPEL });
-        for (file, flag) in DRAIN_SWITCHES {
-            let value = self.number_hpc::<u64>(file)?;
-            transient |= if value == 0 { flag } else { 0 };
-            if value != 0 && !was_draining {
-                saved.push((file, "0\n".into()));
+        for ((file, flag), is_set) in DRAIN_SWITCHES.into_iter().zip([block, lstay]) {
+            transient |= if is_set { 0 } else { flag };
+            if is_set && !was_draining {
+                saved.push((file, false));
             }
-            saved.push((file, format!("{value}\n")));
+            saved.push((file, is_set));
         }
         // An older kernel lacks the file, and the flags of a node that is off are only informative.
         let set_transient = |flags| drop(self.write_hpc("admin/transient", &format!("{flags}\n")));
         set_transient(transient);
         let result = work();
         set_transient(0);
-        result.and(saved.iter().try_for_each(|(file, value)| self.write_hpc(file, value)))
+        result.and(saved.iter().try_for_each(|&(file, is_set)| self.set_switch(file, is_set)))
+    }
+
+    /// Sets or clears one of the switches of a drain.
+    pub(crate) fn set_switch(&self, file: &str, is_set: bool) -> Result<()> {
+        match file {
+            "admin/block" => self.set_block(is_set),
+            _ => self.write_hpc(file, if is_set { "1\n" } else { "0\n" }),
+        }
     }
 
     /// Take guests again, and let own processes go, unless the configuration says otherwise.
@@ -174,8 +184,8 @@ impl System {
         let conf = self.conf(None)?;
         for name in ["block", "lstay"] {
             let configured = conf.settings.iter().find(|(setting, _)| setting.name == name);
-            let value = configured.map_or("0", |(_, value)| value);
-            self.write_hpc(format!("admin/{name}"), &format!("{value}\n"))?;
+            let is_set = configured.is_some_and(|(_, value)| value == "1");
+            self.set_switch(&format!("admin/{name}"), is_set)?;
         }
         Ok(())
     }
@@ -188,6 +198,9 @@ impl System {
         mut tell: impl FnMut(Stranded),
     ) -> Result<()> {
         self.require_openmosix()?;
+        if leave == Leave::Expel {
+            self.take_over_expel()?;
+        }
         let leaves = [leave];
         let (mut watch, ends) = (Watch::new(self, &leaves), self.request(&leaves));
         let start = Instant::now();

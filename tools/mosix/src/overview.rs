@@ -28,7 +28,7 @@ pub struct Overview {
     pub drained: bool,
     /// The trouble.
     pub warnings: Vec<Warning>,
-    /// The settings that keep processes at home.
+    /// The settings that keep processes at home or guests away.
     pub notes: Vec<Warning>,
     /// The other nodes that are asleep.
     pub asleep: Vec<u16>,
@@ -49,7 +49,7 @@ impl System {
         let (id, nodes, names) = (self.me()?, self.nodes()?, self.names());
         let left = self.left()?;
         let is_set = |switch| self.number_hpc::<u8>(switch).is_ok_and(|value| value != 0);
-        let drained = is_set("admin/block") && is_set("admin/lstay");
+        let drained = is_set("admin/lstay") && self.requested_switches().is_ok_and(|it| it.block);
         let mut warnings = vec![];
         let mut warn =
             |what: String, cure: &str| warnings.push(Warning { what, cure: cure.into() });
@@ -113,9 +113,13 @@ impl System {
             away: left.away,
             drained,
             warnings,
-            notes: id.map_or(vec![], |_| self.placement_notes(drained)),
+            notes: id.map_or(vec![], |_| self.notes(drained)),
             asleep: asleep.map(|node| node.id).collect(),
         })
+    }
+
+    fn notes(&self, is_drained: bool) -> Vec<Warning> {
+        self.refusal_note().into_iter().chain(self.placement_notes(is_drained)).collect()
     }
 
     /// Describes the sleeping node `id`, which is called `who`.

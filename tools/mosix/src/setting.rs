@@ -1,22 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! The settings of this node: files of `/proc/hpc/admin` that hold one value each.
 //!
-//! `mosctl` and `/etc/openmosix/openmosix.conf` use the same names.
+//! `mosctl` and `/etc/openmosix/openmosix.conf` use the same names. The values that
+//! `openmosix maintain` acts on are stored in `/run/openmosix`.
 
+use std::fs;
 use std::io::ErrorKind;
+use std::path::PathBuf;
 
 use crate::error::{Error, Result};
 use crate::export;
 use crate::nodes::Nodes;
 use crate::period;
-use crate::system::System;
+use crate::power::BATTERY;
+use crate::system::{System, replace};
 
 /// One setting.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Setting {
     /// Its name: of the kernel's file, and in the configuration.
     pub name: &'static str,
-    /// The kernel's value after a boot.
+    /// The value after a boot.
     pub default: &'static str,
     /// What it means, for people.
     pub meaning: &'static str,
@@ -43,6 +47,22 @@ enum Kind {
 /// Whose load a limit is about.
 const WHOSE: Kind = Kind::Words(&[("total", "0"), ("local", "1"), ("guests", "2")]);
 
+/// When the node accepts guests. The kernel has no such file.
+pub(crate) const GUESTS: Setting = Setting::new(
+    "guests",
+    "always",
+    "when to accept guests: always, or idle (only while unused and on mains power)",
+    Kind::Words(&[("always", "always"), ("idle", "idle")]),
+);
+
+/// When jobs prefer other nodes. The kernel's file is only a switch.
+pub(crate) const OFFLOAD: Setting = Setting::new(
+    "offload",
+    BATTERY,
+    "count all CPUs as slow, so that jobs prefer idle nodes: battery (while on it), yes or no",
+    Kind::Words(&[(BATTERY, BATTERY), ("yes", "1"), ("no", "0")]),
+);
+
 /// All settings, in the order in which they are shown and applied.
 pub const ALL: &[Setting] = &[
     Setting::new(
@@ -53,6 +73,7 @@ pub const ALL: &[Setting] = &[
     ),
     Setting::new("lstay", "0", "local processes do not migrate away automatically", Kind::Switch),
     Setting::new("block", "0", "refuse new guests", Kind::Switch),
+    GUESTS,
     Setting::new(
         "quiet",
         "0",
@@ -102,6 +123,13 @@ pub const ALL: &[Setting] = &[
         "CPU speed; 10000 is the standard CPU, 0 measures it",
         Kind::Number(0, u32::MAX as u64),
     ),
+    OFFLOAD,
+    Setting::new(
+        "exemptremote",
+        "0",
+        "MemoryMax= and CPUQuota= on this node ignore what its processes use on other nodes",
+        Kind::Switch,
+    ),
     Setting::new(
         "maxguests",
         "0",
@@ -150,7 +178,7 @@ pub const ALL: &[Setting] = &[
 
 /// The setting of that name.
 pub fn find(name: &str) -> Option<&'static Setting> {
-    ALL.iter().find(|setting| setting.name == name)
+    ALL.iter().find(|setting| setting.name.eq_ignore_ascii_case(name))
 }
 
 /// Converts a value of [`Kind::Nodes`] to the kernel's form.
@@ -177,9 +205,9 @@ impl Setting {
 
     /// What the kernel calls a value that a person wrote; the error continues a sentence.
     pub fn parse(&self, text: &str) -> std::result::Result<String, String> {
-        let name = self.name;
+        let (name, lower) = (self.name, text.trim().to_ascii_lowercase());
         match self.kind {
-            Kind::Switch => match text {
+            Kind::Switch => match lower.as_str() {
                 "1" | "yes" | "on" | "true" => Ok("1".into()),
                 "0" | "no" | "off" | "false" => Ok("0".into()),
                 _ => Err(format!("{name} must be yes or no, not '{text}'")),
@@ -189,7 +217,7 @@ impl Setting {
                 _ => Err(format!("{name} must be a number from {least} to {most}, not '{text}'")),
             },
             Kind::Words(words) => {
-                let known = words.iter().find(|(word, kernel)| text == *word || text == *kernel);
+                let known = words.iter().find(|(word, kernel)| lower == *word || lower == *kernel);
                 known.map(|(_, kernel)| kernel.to_string()).ok_or_else(|| {
                     let all: Vec<_> = words.iter().map(|(word, _)| *word).collect();
                     format!("{name} must be one of {}, not '{text}'", all.join(", "))
@@ -229,19 +257,47 @@ impl Setting {
 impl System {
     /// The value of a setting, as the kernel writes it.
     pub fn setting(&self, setting: &Setting) -> Result<String> {
-        self.read_hpc(setting.file()).map_err(|error| missing(setting, error))
+        if *setting == GUESTS {
+            return self.require_openmosix().and_then(|()| self.stored(setting));
+        }
+        let value = self.read_hpc(setting.file()).map_err(|error| missing(setting, error))?;
+        let follows_power = *setting == OFFLOAD
+            && self.stored(setting)? == BATTERY
+            && self.offload_switch(BATTERY) == value;
+        Ok(if follows_power { BATTERY.into() } else { value })
     }
 
     /// Change a setting; `value` comes from [`Setting::parse`].
     pub fn set(&self, setting: &Setting, value: &str) -> Result<()> {
-        let done = self.write_hpc(setting.file(), &format!("{value}\n"));
+        let write = |value: &str| self.write_hpc(setting.file(), &format!("{value}\n"));
+        let store = || replace(&self.store(setting), format!("{value}\n").as_bytes(), 0o644);
+        let done = match setting.name {
+            "block" => self.set_block(value == "1"),
+            "guests" => self.require_root().and_then(|()| store()),
+            "offload" => write(self.offload_switch(value)).and_then(|()| store()),
+            _ => write(value),
+        };
         done.map_err(|error| missing(setting, error))
+    }
+
+    /// Returns the value of a setting that `openmosix maintain` acts on.
+    pub(crate) fn stored(&self, setting: &Setting) -> Result<String> {
+        let path = self.store(setting);
+        match fs::read_to_string(&path) {
+            Ok(text) => Ok(text.trim().into()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(setting.default.into()),
+            Err(error) => Err(Error::io(path, error)),
+        }
+    }
+
+    fn store(&self, setting: &Setting) -> PathBuf {
+        self.path("run/openmosix").join(setting.name)
     }
 
     /// The settings that this kernel has, each with its value.
     pub fn settings(&self) -> Result<Vec<(&'static Setting, String)>> {
         self.require_openmosix()?;
-        let there = ALL.iter().filter(|setting| self.hpc(setting.file()).exists());
+        let there = ALL.iter().filter(|it| **it == GUESTS || self.hpc(it.file()).exists());
         there.map(|setting| Ok((setting, self.setting(setting)?))).collect()
     }
 
@@ -249,7 +305,8 @@ impl System {
     pub fn settings_of(&self, id: u16) -> Result<Vec<(&'static Setting, String)>> {
         self.require_up(id)?;
         let file = |setting: &Setting| format!("nodes/{id}/{}", setting.name);
-        let told = ALL.iter().filter(|setting| self.hpc(file(setting)).exists());
+        // A node's file `guests` is the number of its guests.
+        let told = ALL.iter().filter(|it| **it != GUESTS && self.hpc(file(it)).exists());
         told.map(|setting| Ok((setting, self.read_hpc(file(setting))?))).collect()
     }
 }

@@ -149,6 +149,8 @@ impl System {
             Err(Error::Missing(_)) if setting.name == "cache" => Ok(()),
             // On an older kernel, guests never wait longer than the lowest limit.
             Err(Error::Missing(_)) if setting.name == "maxsleep" => Ok(()),
+            // An older kernel only balances less well, and applies stricter limits.
+            Err(Error::Missing(_)) if matches!(setting.name, "offload" | "exemptremote") => Ok(()),
             // A kernel without oMFS shares no files.
             Err(Error::Missing(_)) if setting.name == sharing::TRUST && !self.has_omfs() => Ok(()),
             result => result,

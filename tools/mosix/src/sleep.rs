@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use crate::error::{Error, Result};
-use crate::leave::{EXPEL, Leave};
+use crate::leave::Leave;
 use crate::system::{System, replace};
 
 /// The kernel's file for the announcement.
@@ -57,16 +57,19 @@ impl System {
     /// where they are, unless the announcement fails. `tell` gets the progress.
     pub fn sleep(&self, limit: Option<Duration>, mut tell: impl FnMut(String)) -> Result<()> {
         self.require_root()?;
-        let Some(me) = self.me()? else { return Ok(()) };
+        if self.me()?.is_none() {
+            return Ok(());
+        }
         // The caller could not finish on another node once the network is down.
         let _ = self.lock_myself_at_home();
+        let requested = self.requested_switches()?;
         // After an earlier call, the switches no longer show the administrator's choice.
         let record = match self.sleep_record()? {
             Some(record) => record,
             None => Record {
-                had_block: self.number_hpc::<u8>("admin/block")? != 0,
+                had_block: requested.block,
                 had_lstay: self.number_hpc::<u8>("admin/lstay")? != 0,
-                was_expelling: self.status(me)?.0 & u32::from(EXPEL) != 0,
+                was_expelling: requested.expel,
                 has_recalled: false,
             },
         };
@@ -107,9 +110,9 @@ impl System {
     /// Restores a switch. Only clearing it cancels the `expel` or `bring` that has set it.
     fn restore_switch(&self, file: &str, was_set: bool, cancels: bool) -> Result<()> {
         if !was_set || cancels {
-            self.write_hpc(file, "0\n")?;
+            self.set_switch(file, false)?;
         }
-        if was_set { self.write_hpc(file, "1\n") } else { Ok(()) }
+        if was_set { self.set_switch(file, true) } else { Ok(()) }
     }
 
     fn sleep_record(&self) -> Result<Option<Record>> {

@@ -38,9 +38,14 @@ impl System {
 
     /// Runs a program of `/usr/bin`. The error is its message.
     pub(crate) fn run(&self, program: &str, args: &[&str]) -> Result<(), String> {
+        self.output(program, args).map(drop)
+    }
+
+    /// Runs a program of `/usr/bin`, and returns its trimmed output. The error is its message.
+    pub(crate) fn output(&self, program: &str, args: &[&str]) -> Result<String, String> {
         let done = Command::new(self.path("usr/bin").join(program)).args(args).output();
         let done = done.map_err(|error| format!("{program}: {error}"))?;
-        let said = String::from_utf8_lossy(&done.stderr).trim().to_string();
-        if done.status.success() { Ok(()) } else { Err(said) }
+        let text = |bytes| String::from_utf8_lossy(bytes).trim().to_string();
+        if done.status.success() { Ok(text(&done.stdout)) } else { Err(text(&done.stderr)) }
     }
 }

@@ -149,6 +149,7 @@ const meters = (node) => {
 
 /** @type {(node: ClusterNode) => [text: string, className: string]} */
 const badge = (node) => {
+  if (node.asleep) return ["asleep", "pill warn"];
   if (!node.up) return ["down", "pill bad"];
   if (node.fits === "kernel" || node.fits === "processor") return ["incompatible", "pill warn"];
   if (node.status & BLOCK) return [node.status & LSTAY ? "drained" : "blocked", "pill warn"];
@@ -158,6 +159,7 @@ const badge = (node) => {
 /** @type {(node: ClusterNode, shown: number) => string} */
 const note = (node, shown) => {
   const missing = model.missing.find((it) => it.node === node.id);
+  if (node.asleep) return "Its jobs on other nodes wait for it to wake";
   if (!node.up) return "Unreachable";
   if (missing?.reason) return "Process list unavailable";
   if (missing || !model.hasProcesses) return "Waiting for the process list…";

@@ -200,7 +200,9 @@ export const showNode = (id) => {
       ["Address", node.address],
       [
         "Processors",
-        node.up ? `${node.cpus} of speed ${node.speed}` : "Unknown: the node is unreachable",
+        node.up
+          ? `${node.cpus} of speed ${node.speed}`
+          : `Unknown: the node is ${node.asleep ? "asleep" : "unreachable"}`,
       ],
       ["Guests", `${node.guests ?? "Unknown"}`],
       ["Limits", limits.join(", ") || "None"],

@@ -11,6 +11,7 @@ import { capitalize, toast } from "./dom.js";
  * @property {string} address
  * @property {number} status
  * @property {boolean} up
+ * @property {boolean} [asleep]
  * @property {?number} cpus
  * @property {?number} speed
  * @property {?number} load
@@ -127,6 +128,7 @@ export const obstacle = (process, node) => {
   if (!mayControl(process)) return "not your process";
   if (node.id === process.home) return "";
   if (process.stay) return process.stay;
+  if (node.asleep) return "asleep";
   if (!node.up) return "unreachable";
   if (node.status & BLOCK) return "accepts no guests";
   const differs = node.fits === "kernel" || node.fits === "processor";

@@ -1,18 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! `openmosix maintain`: keeps the kernel's users and addresses current, and the node awake.
+//! `openmosix maintain`: keeps the kernel's users and addresses current and the node awake, and
+//! applies the settings `guests` and `offload`.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use mosix::inhibitor::Inhibitor;
 use mosix::leave::Left;
+use mosix::owner::Doorkeeper;
 use mosix::resolver::Lookups;
 use mosix::{Result, System};
 
 use crate::output::say;
 
-/// The interval at which users and migrated processes are checked.
+/// The interval at which users, migrated processes and `offload` are checked.
 const TICK: Duration = Duration::from_secs(2);
+
+/// The interval at which `guests = idle` is checked. Guests must yield within a second.
+const WATCH: Duration = Duration::from_millis(500);
 
 /// The interval at which host names are looked up.
 const LOOKUP: Duration = Duration::from_secs(15);
@@ -32,6 +37,11 @@ pub fn run(system: &System) -> Result<()> {
             let mut last = Lookups::default();
             repeat(LOOKUP, || system.refresh_names(&last).map(|new| last = new));
         });
+        scope.spawn(|| {
+            let mut doorkeeper = Doorkeeper::default();
+            repeat(WATCH, || doorkeeper.check(system));
+        });
+        scope.spawn(|| repeat(TICK, || system.follow_power()));
         let (mut inhibitor, mut due) = (None, Instant::now());
         repeat(TICK, || {
             // Processes that are away survive a sleep, but stall at their next forwarded call.

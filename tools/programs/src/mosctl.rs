@@ -203,6 +203,19 @@ enum Word {
         /// Seconds, a time such as 30m, 8h or 2d, or "unlimited" (also 0)
         time: Vec<String>,
     },
+    /// Show or set when all CPUs of this node count as slow, so that jobs prefer an idle other node
+    Offload {
+        /// battery (the default: while the node runs on battery), yes or no
+        when: Option<String>,
+    },
+    /// Show or set whether MemoryMax= and CPUQuota= ignore what processes use on other nodes
+    ///
+    /// For memory, a change applies from the next departure of each process. A process that exceeds
+    /// the memory limit of its control group cannot return home.
+    Exemptremote {
+        /// yes or no (the default)
+        value: Option<String>,
+    },
     /// Show or set the load balancing policy: off, on, or exec (place every program at exec)
     Balance {
         /// off, on or exec
@@ -370,6 +383,8 @@ impl Program for Mosctl {
             Word::Maxsleep { time } => {
                 steer::get_or_set(system, "maxsleep", (!time.is_empty()).then(|| time.join(" ")))
             }
+            Word::Offload { when } => steer::get_or_set(system, "offload", when),
+            Word::Exemptremote { value } => steer::get_or_set(system, "exemptremote", value),
             Word::Balance { policy } => steer::get_or_set(system, "balance", policy),
             Word::Apply { file, check } => steer::apply(system, file.as_ref(), check),
             Word::Where { pid } => explain::place(system, pid),

@@ -139,7 +139,8 @@ enum Word {
     ///
     /// Runs until it is terminated. Tells the kernel of changes to /etc/passwd, looks the
     /// configured host names up every 15 seconds, and holds a sleep inhibitor while this node has
-    /// guests or its processes are away.
+    /// guests or its processes are away. Also applies the settings "guests = idle" and "offload =
+    /// battery" of openmosix.conf(5).
     Maintain,
 }
 

@@ -17,6 +17,7 @@ mod nproc;
 mod omdiscd;
 mod omsim;
 mod openmosix;
+mod owner;
 mod resources;
 mod selftest;
 mod setpe;
