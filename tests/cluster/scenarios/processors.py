@@ -159,7 +159,8 @@ def level(cluster, strong, lost):
             refused(process, target, reason)
             advance(process, "end")
     plan = json.loads(cluster[3].must(["openmosix", "level", "--dry-run", "--json", "2"]))["level"]
-    expect("plan", ([{"id": 3, "disabled": lost, "hidden": []}], []), (plan["reboot"], plan["conflicts"]), 3)
+    change = {"id": 3, "disabled": lost, "hidden": [], "guests": False, "parameter": plan["parameter"]}
+    expect("plan", ([change], []), (plan["reboot"], plan["conflicts"]), 3)
     reboot(cluster, {3: f"--model {strong} --append {plan['parameter']}"})
     for home, target in ((2, 3), (3, 2)):
         exchange(cluster, home, target)
@@ -210,3 +211,31 @@ def hidden(cluster):
             refused(process, 3, TARGET_LACKS)
             process.move("home")
             refused(process, 3, TARGET_LACKS)
+
+
+def reported_rdseed(home, target):
+    """Return the RDSEED bit that a process of HOME, and then its child, is told of on TARGET."""
+    with home.start([probe("processor"), "start", "cpuid", "asked", "fork", "cpuid"]) as process:
+        process.expect("(?m)^start$", SOON)
+        if target != HOME:
+            process.move(target)
+        expect("node of CPUID", str(target), advance(process, "asked"), home.number)
+        home.shell(f"kill -USR1 {process.pid}")
+        lines = succeeds(process).splitlines()
+    return [line.removeprefix("rdseed ") for line in lines if line.startswith("rdseed ")]
+
+
+@scenario("processors/guests", nodes=3, slow=True)
+def guests(cluster):
+    """A node that filters CPUID shows a guest only its home's features, and local programs all."""
+    with rebooted(cluster, {2: "--without rdseed", 3: "--append openmosix.cpu=guests,simulate"}):
+        expect("the node filters", True, "filters: 1" in cluster[3].read(ADMIN + "processor"), 3)
+        await_fit(cluster, 2, 1, "processor")
+        await_fit(cluster, 2, 3, "yes")
+        await_fit(cluster, 1, 3, "yes")
+        for home, target, bit in ((2, 3, "0"), (1, 3, "1"), (3, HOME, "1")):
+            expect(f"RDSEED on node {target}", [bit, bit], reported_rdseed(cluster[home], target), home)
+        with stepped(cluster[2], "") as process:
+            process.move(3)
+            refused(process, 1, HOME_LACKS)
+            advance(process, "end")

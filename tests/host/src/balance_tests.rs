@@ -17,6 +17,7 @@ mod cluster;
 mod cost;
 mod data;
 mod door;
+mod filters;
 mod gain;
 mod gossip;
 mod isa;

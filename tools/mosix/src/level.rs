@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! The common processor level of a cluster, and the boot loader setting that applies it.
 
+pub(crate) mod plan;
+
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use std::{fs, io};
@@ -11,8 +14,7 @@ use crate::error::{Error, Result};
 use crate::isa::{describe, names};
 use crate::nodes::Nodes;
 use crate::system::{System, replace};
-use pure::balance::isa::Isa;
-use pure::balance::isa::features::FeatureSet;
+use plan::{NodeProcessor, Remedy};
 use pure::balance::isa::level::IsaLevel;
 
 /// The file that adds the kernel parameter to GRUB's configuration.
@@ -22,9 +24,9 @@ const UPDATE_GRUB: &str = "usr/sbin/update-grub";
 /// The level that a set of nodes has in common.
 #[derive(Debug, Serialize)]
 pub struct Level {
-    /// The kernel parameter, unless it would allow no further migration.
+    /// This node's kernel parameter, unless the level would allow no further migration.
     pub parameter: Option<String>,
-    /// The nodes that must boot with the parameter.
+    /// The nodes that must boot with their parameter.
     pub reboot: Vec<Reboot>,
     /// The migrations that remain impossible.
     pub conflicts: Vec<String>,
@@ -32,6 +34,8 @@ pub struct Level {
     pub skipped: Vec<u16>,
     /// Whether the level also hides features from `CPUID`.
     pub hides: bool,
+    /// The nodes whose lack of CPUID faulting causes some of the conflicts.
+    pub cannot_hide: Vec<u16>,
 }
 
 /// The effect of a level on one node.
@@ -43,35 +47,40 @@ pub struct Reboot {
     pub disabled: Vec<&'static str>,
     /// The features that programs are no longer told of.
     pub hidden: Vec<&'static str>,
+    /// Whether the node begins to hide from each guest the features that its home does not report.
+    pub guests: bool,
+    /// The kernel parameter of this node.
+    pub parameter: String,
 }
 
-/// Returns the level of `nodes`. The result is the same after some of them have booted with it.
-fn common_level(nodes: &[(u16, Isa)], hides: bool) -> IsaLevel {
-    let isas = || nodes.iter().map(|(_, isa)| isa);
-    let any = isas().map(|isa| isa.has).fold(FeatureSet::NONE, FeatureSet::union);
-    let mut all = isas().map(|isa| isa.has).fold(any, FeatureSet::common);
-    let varies = |of: fn(&Isa) -> u16| isas().map(of).min() != isas().map(of).max();
-    if varies(|isa| isa.avx512_offset) {
-        all = all.without(FeatureSet::AVX512F);
-    }
-    if varies(|isa| isa.pkru_offset) {
-        all = all.without(FeatureSet::PKU);
-    }
-    let mut removed = FeatureSet::REGISTERS.without(all);
-    if hides {
-        removed = removed.union(any.without(all).usable_with(!removed.disabled_xcr0()));
-    }
-    IsaLevel { removed, is_simulated: false }
+fn parameter(level: &IsaLevel) -> String {
+    let removed = names(level.removed).into_iter().map(|name| format!("-{name}"));
+    let words: Vec<_> = removed.chain(level.filters.then(|| "guests".into())).collect();
+    format!("openmosix.cpu={}", words.join(","))
+}
+
+/// Returns each ordered pair of nodes.
+fn pairs(nodes: &[NodeProcessor]) -> impl Iterator<Item = (&NodeProcessor, &NodeProcessor)> {
+    nodes.iter().flat_map(move |home| nodes.iter().map(move |target| (home, target)))
 }
 
 /// Describes each ordered pair of nodes between which processes cannot migrate.
-fn conflicts(nodes: &[(u16, Isa)], name: impl Fn(u16) -> String) -> Vec<String> {
-    let pairs = nodes.iter().flat_map(|home| nodes.iter().map(move |target| (home, target)));
-    pairs
-        .filter_map(|((from, home), (to, target))| {
-            Some(describe(home.check_new(target).err()?, &name(*from), &name(*to)))
+fn conflicts(nodes: &[NodeProcessor], name: impl Fn(u16) -> String) -> Vec<String> {
+    pairs(nodes)
+        .filter_map(|(home, target)| {
+            let conflict = home.isa.check_new(&target.isa).err()?;
+            Some(describe(conflict, &name(home.id), &name(target.id)))
         })
         .collect()
+}
+
+/// Returns the nodes that would have to hide features for another node, and cannot.
+fn cannot_hide(nodes: &[NodeProcessor]) -> Vec<u16> {
+    let ids = pairs(nodes).filter_map(|(home, target)| match plan::remedy(home, target) {
+        Remedy::NoFaulting(id) => Some(id),
+        _ => None,
+    });
+    BTreeSet::from_iter(ids).into_iter().collect()
 }
 
 impl System {
@@ -88,29 +97,50 @@ impl System {
         let (mut nodes, mut skipped) = (Vec::new(), Vec::new());
         for id in ids {
             let is_up = self.status(id)?.is_up();
-            match self.isa(id)?.filter(|_| is_up) {
-                Some(isa) => nodes.push((id, isa)),
+            match self.node_processor(me, id)?.filter(|_| is_up) {
+                Some(node) => nodes.push(node),
                 None if id == me => return Err(Error::Missing("processor levels".into())),
                 None => skipped.push(id),
             }
         }
-        let hides = hide || nodes.iter().any(|(id, isa)| *id == me && !isa.hidden.is_empty());
-        let level = common_level(&nodes, hides);
-        let levelled: Vec<_> = nodes.iter().map(|(id, isa)| (*id, level.apply(isa))).collect();
+        let is_hiding = |node: &NodeProcessor| node.isa.filters || !node.isa.hidden.is_empty();
+        let hides = hide || nodes.iter().any(|node| node.id == me && is_hiding(node));
+        let levels = plan::levels(&nodes, hides);
+        let planned = || nodes.iter().zip(&levels);
+        let levelled: Vec<_> = planned()
+            .map(|(node, it)| NodeProcessor { isa: it.apply(&node.isa), ..*node })
+            .collect();
         let hosts = self.names();
         let [before, after] = [&nodes, &levelled].map(|it| conflicts(it, |id| hosts.node(id)));
-        if after.len() >= before.len() {
-            let reboot = Vec::new();
-            return Ok(Level { parameter: None, reboot, conflicts: before, skipped, hides });
+        let unchanged = Level {
+            parameter: None,
+            reboot: Vec::new(),
+            conflicts: before,
+            skipped,
+            hides,
+            cannot_hide: if hides { cannot_hide(&levelled) } else { Vec::new() },
+        };
+        if after.len() >= unchanged.conflicts.len() {
+            return Ok(unchanged);
         }
-        let changed = nodes.iter().zip(&levelled).filter(|(now, then)| now != then);
-        let reboot = changed.map(|((id, now), (_, then))| Reboot {
-            id: *id,
-            disabled: names(now.has.without(then.has)),
-            hidden: names(then.hidden.without(now.hidden)),
+        let reboot = planned().filter_map(|(node, level)| {
+            let (now, then) = (node.isa, level.apply(&node.isa));
+            (now != then).then(|| Reboot {
+                id: node.id,
+                disabled: names(now.has.without(then.has)),
+                hidden: names(then.hidden.without(now.hidden)),
+                guests: then.filters && !now.filters,
+                parameter: parameter(level),
+            })
         });
-        let parameter = Some(format!("openmosix.cpu=-{}", names(level.removed).join(",-")));
-        Ok(Level { parameter, reboot: reboot.collect(), conflicts: after, skipped, hides })
+        let parameter = planned().find(|(node, _)| node.id == me).map(|(_, it)| parameter(it));
+        Ok(Level { parameter, reboot: reboot.collect(), conflicts: after, ..unchanged })
+    }
+
+    /// Returns the level that allows the most migrations. It hides features only if that helps.
+    pub fn best_level(&self) -> Result<Level> {
+        let (plain, hiding) = (self.level(None, false)?, self.level(None, true)?);
+        Ok(if hiding.conflicts.len() < plain.conflicts.len() { hiding } else { plain })
     }
 
     /// Makes this node boot with the parameter of `level`. Returns false, and changes nothing, if
@@ -118,15 +148,15 @@ impl System {
     pub fn set_level(&self, level: &Level) -> Result<bool> {
         self.require_root()?;
         let me = self.me()?;
-        let own = level.reboot.iter().find(|it| Some(it.id) == me);
-        let (Some(parameter), Some(own)) = (&level.parameter, own) else { return Ok(false) };
-        if !own.hidden.is_empty() && !self.has_cpuid_faulting()? {
-            return Err(Error::Me(format!(
-                "this processor cannot hide {}, because it has no CPUID faulting; run 'openmosix \
-                 level' without --hide, or with a list of nodes that omits this one",
-                own.hidden.join(", ")
-            )));
+        if level.parameter.is_none() && me.is_some_and(|me| level.cannot_hide.contains(&me)) {
+            return Err(Error::Me(
+                "this processor cannot hide features, because it has no CPUID faulting, and no \
+                 other change would allow a further migration"
+                    .into(),
+            ));
         }
+        let own = level.reboot.iter().find(|it| Some(it.id) == me);
+        let Some(Reboot { parameter, .. }) = own else { return Ok(false) };
         if !self.path(UPDATE_GRUB).exists() {
             return Err(Error::Me(format!(
                 "update-grub is not installed; add {parameter} to the kernel command line in your \
@@ -147,12 +177,6 @@ impl System {
             self.configure_grub(None)?;
         }
         Ok(is_set)
-    }
-
-    fn has_cpuid_faulting(&self) -> Result<bool> {
-        let path = self.path("proc/cpuinfo");
-        let text = fs::read_to_string(&path).map_err(|error| Error::io(&path, error))?;
-        Ok(text.split_whitespace().any(|flag| flag == "cpuid_fault"))
     }
 
     /// Replaces or removes [`GRUB_FILE`] and runs `update-grub`. Restores the file if that fails.

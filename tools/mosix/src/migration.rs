@@ -112,6 +112,10 @@ pub struct Pending<'a> {
     asked: Instant,
 }
 
+/// The kernel's reasons for a refusal that is due to the processors.
+const PROCESSOR_REASONS: [&str; 3] =
+    ["processor lacks a feature", "home's processor lacks a feature", "different register layout"];
+
 /// What the balancer says to a process that is left to it.
 #[derive(Debug)]
 pub enum Verdict<'a> {
@@ -282,9 +286,19 @@ impl Pending<'_> {
         let reason = match reason {
             None => "the kernel reported no reason".into(),
             Some(name) if stay::meaning(&name).is_some() => self.stay_reasons(&name),
+            Some(words) if PROCESSOR_REASONS.contains(&words.as_str()) => self.with_remedy(words),
             Some(words) => words,
         };
         Error::NotMoved { pid: self.process.pid, target: self.target, reason, unreachable }
+    }
+
+    /// Adds the difference between the two processors, and its remedy, to the kernel's `reason`.
+    fn with_remedy(&self, reason: String) -> String {
+        let Place::Node(id) = self.target else { return reason };
+        match self.process.system().processor_refusal(id) {
+            Some(it) => format!("{reason}: {}; {}", it.what, it.cure),
+            None => reason,
+        }
     }
 
     /// The stay reason that kept it, and those it has besides.

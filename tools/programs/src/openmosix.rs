@@ -13,7 +13,7 @@ use mosix::{Error, Result, System};
 use serde::Serialize;
 
 use crate::cli::{Program, seconds};
-use crate::level::LevelOptions;
+use crate::level::{self, LevelOptions};
 use crate::nproc::Nproc;
 use crate::output::{Format, Json, Table, print, say};
 use crate::selftest::SelftestOptions;
@@ -46,6 +46,9 @@ enum Word {
         format: Format,
     },
     /// Join a cluster now and at every boot
+    ///
+    /// If the processors of the nodes prevent migration, join shows the level that would allow it.
+    /// On a terminal it offers to set that level, as "openmosix level" does. It never reboots.
     ///
     /// The nodes of a cluster share their files under /mfs, unless a UID has different names on
     /// them. See FILE SHARING in openmosix(7).
@@ -228,7 +231,14 @@ fn join(
         let host = host.as_deref().map_or(String::new(), |host| format!(" {host}"));
         let (nodes, processors) = (count(*up, "node"), count(*cpus, "processor"));
         format!("joined{host}; {nodes}, {processors}{fit}\n{sharing}{}", told(warnings))
-    })
+    })?;
+    // The node has joined, so a failure to set the level is only reported.
+    if format.is_table()
+        && let Err(error) = level::offer(system)
+    {
+        say("openmosix", error);
+    }
+    Ok(())
 }
 
 /// Returns what this node shares, and how to change that.

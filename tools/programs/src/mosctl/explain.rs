@@ -4,6 +4,7 @@
 use std::io::ErrorKind;
 
 use mosix::migration::Move;
+use mosix::overview::Warning;
 use mosix::process::Process;
 use mosix::why::{self, Account};
 use mosix::{Error, Place, Result, System, stay};
@@ -29,6 +30,9 @@ struct Why {
     #[serde(flatten)]
     account: Option<Account>,
     cantmove: Vec<Reason>,
+    /// The nodes that their processors rule out, if the balancer has found no target.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    processors: Vec<Warning>,
 }
 
 /// A stay reason and its meaning.
@@ -67,7 +71,10 @@ impl Why {
         let names = process.cantmove()?;
         let cantmove =
             names.into_iter().map(|name| Reason { meaning: stay::meaning(&name), name }).collect();
-        Ok(Self { pid, account: account(&process)?, cantmove })
+        let account = account(&process)?;
+        let has_no_target = account.as_ref().is_some_and(|it| it.why == "nowhere");
+        let processors = if has_no_target { system.processor_refusals() } else { Vec::new() };
+        Ok(Self { pid, account, cantmove, processors })
     }
 
     /// All of it.
@@ -111,6 +118,9 @@ impl Why {
                 let _ =
                     writeln!(text, "the name cache is off: {} ({word})", why::cache_obstacle(word));
             }
+        }
+        for Warning { what, cure } in &self.processors {
+            let _ = writeln!(text, "{what}\n  {cure}");
         }
         if self.cantmove.is_empty() {
             let forbids = |account: &Account| why::forbids(&account.why);
