@@ -22,6 +22,7 @@ mod parsed;
 mod peer;
 mod route;
 pub(crate) mod settings;
+pub(crate) mod sleep;
 pub(crate) mod speed;
 pub(crate) mod stats;
 

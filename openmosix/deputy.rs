@@ -29,6 +29,7 @@ mod reply;
 mod seccomp;
 pub(crate) mod serve;
 pub(crate) mod shmem;
+mod sleep;
 mod state;
 pub(crate) mod table;
 pub(crate) mod usage;

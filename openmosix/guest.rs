@@ -21,11 +21,13 @@ pub(crate) mod ids;
 mod leave;
 pub(crate) mod local;
 pub(crate) mod mmap;
+mod outflow;
 pub(crate) mod pages;
 pub(crate) mod proc;
 pub(crate) mod resume;
 pub(crate) mod rpc;
 mod seccomp;
+pub(crate) mod shares;
 pub(crate) mod shmem;
 mod shortage;
 mod slice;
@@ -35,6 +37,7 @@ pub(crate) mod thread;
 pub(crate) mod thread_table;
 
 use crate::{
+    balance::isa::features::FeatureSet,
     cluster,
     link::receiver::Receiver,
     process::{
@@ -67,6 +70,7 @@ use crate::{
     },
 };
 use binding::CpuBinding;
+pub(crate) use clocks::stop_clocks;
 use clocks::HomeCpuClock;
 use core::ops::Range;
 use eviction::Residency;
@@ -89,6 +93,7 @@ use kernel::{
     },
     task::Task, //
 };
+use outflow::MemoryOutflow;
 use pages::PageServer;
 use rpc::RpcChannels;
 use thread_table::GuestThreads;
@@ -107,14 +112,14 @@ pub(crate) struct Origin {
 /// The ways in which the home node differs from this one.
 #[derive(Clone, Copy)]
 pub(crate) struct HomeTraits {
-    /// The nanoseconds by which home's time of day is ahead.
-    pub(crate) realtime_ahead: i64,
     /// The number of CPUs that the program may know of: those of home, or of its job.
     pub(crate) cpus: u32,
     /// A thread of the process has seccomp filters at home.
     pub(crate) has_seccomp: bool,
     /// The pages by which the address space is larger here.
     pub(crate) extra_pages: i64,
+    /// The features that `CPUID` hides from the program, because home does not report them.
+    pub(crate) filtered: FeatureSet,
 }
 
 /// The state of a guest's page stream.
@@ -159,8 +164,8 @@ pub(crate) struct Guest {
     memory: WeakAddressSpace,
     /// The number of threads that are quiesced and wait for home's verdict on a migration.
     quiesced: Atomic<u32>,
-    /// Home has cancelled the current transfer of the memory.
-    is_cancelled: Atomic<bool>,
+    #[pin]
+    outflow: MemoryOutflow,
     /// The process maps [home-resident shared memory](shmem).
     has_home_shmem: Atomic<bool>,
     /// The process maps memory that is [shared](shmem) with other guests on this node.
@@ -223,7 +228,7 @@ impl Guest {
                 binding <- CpuBinding::new(),
                 users: Atomic::new(1),
                 quiesced: Atomic::new(0),
-                is_cancelled: Atomic::new(false),
+                outflow <- MemoryOutflow::new(),
                 memory,
                 has_home_shmem,
                 has_family_shmem,
@@ -314,6 +319,11 @@ impl Guest {
     /// Returns the bytes that would migrate. They include swap, and the mapped shared memory.
     pub(crate) fn needed(&self) -> u64 {
         self.memory.get().map_or(0, |mm| mm.dirty())
+    }
+
+    /// Returns the features that `CPUID` hides from this guest only.
+    pub(crate) fn filtered(&self) -> FeatureSet {
+        self.home.filtered
     }
 
     /// Returns the page counts of the address space, or zeros if it has been freed.

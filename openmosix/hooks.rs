@@ -350,6 +350,14 @@ pub(crate) unsafe extern "C" fn openmosix_job_affinity(
     }
 }
 
+/// C: `openmosix_announce_sleep()`. Before tasks are frozen, and after they are thawed; may sleep.
+#[export]
+pub(crate) extern "C" fn openmosix_announce_sleep(is_asleep: bool) {
+    if let Err(error) = crate::cluster::sleep::announce(is_asleep) {
+        pr_warn!("cannot announce the sleep or its end to all nodes with processes: {error:?}\n");
+    }
+}
+
 /// C: `openmosix_call_traits()`. Reads the table of system calls; any context.
 #[export]
 pub(crate) extern "C" fn openmosix_call_traits(nr: u32) -> bindings::openmosix_call_traits {

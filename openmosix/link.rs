@@ -13,6 +13,7 @@ mod carrier;
 pub(crate) mod channel;
 pub(crate) mod connection;
 mod directory;
+pub(crate) mod dormancy;
 mod handshake;
 pub(crate) mod kick;
 pub(crate) mod listener;
@@ -55,13 +56,14 @@ pub(crate) use handshake::{
 };
 pub(crate) use registry::{
     cut,
-    reroute_stranded, //
+    review, //
 };
 
 /// Initializes the module. No connection is made or accepted yet.
 pub(crate) fn start() -> Result {
     listener::start()?;
     pool::start()?;
+    dormancy::start()?;
     registry::start()
 }
 

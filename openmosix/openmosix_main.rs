@@ -126,6 +126,7 @@ fn start() -> Result {
     deputy::local::start()?;
     guest::table::start()?;
     guest::local::start()?;
+    cluster::sleep::start(guest::stop_clocks)?;
     placement::start()?;
     #[cfg(CONFIG_OPENMOSIX_MFS)]
     omfs::start()?;

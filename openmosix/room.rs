@@ -10,9 +10,13 @@ use crate::{
         load::NodeMemory,
         quota::GuestQuota, //
     },
-    cluster,
+    cluster::{
+        self,
+        settings::exempts_remote, //
+    },
     sys::{
         self, machine,
+        mm::GroupLimit,
         room::GroupMemory,
         wait::{
             poll_until,
@@ -93,6 +97,22 @@ pub(crate) fn wait(ms: u32, has_room: impl FnMut() -> bool) {
 /// Returns whether a process with `bytes` of memory could return to this node now.
 pub(crate) fn fits_home(bytes: u64) -> bool {
     fits_beside(bytes, RETURNING.load(Relaxed))
+}
+
+/// Returns `limit`, unless the administrator has exempted the use of other nodes.
+pub(crate) fn remote_limit(limit: GroupLimit) -> GroupLimit {
+    match exempts_remote() {
+        true => GroupLimit::Exempt,
+        false => limit,
+    }
+}
+
+/// Returns whether the control group of the current deputy could hold the `bytes` of its guest.
+/// Without the exemption it holds them already.
+pub(crate) fn fits_group(bytes: u64) -> bool {
+    let group = || sys::room::own_group_memory();
+    let fits = |it: GroupMemory| bytes <= it.free.saturating_add(it.swap);
+    bytes <= SMALL || !exempts_remote() || group().is_none_or(fits)
 }
 
 fn fits_beside(bytes: u64, others: u64) -> bool {

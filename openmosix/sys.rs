@@ -25,6 +25,7 @@ pub(crate) mod address;
 pub(crate) mod atomic;
 pub(crate) mod boost;
 pub(crate) mod checkpoint;
+pub(crate) mod clocks;
 pub(crate) mod confinement;
 pub(crate) mod cpu;
 pub(crate) mod cpus;

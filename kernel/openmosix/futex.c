@@ -3,6 +3,7 @@
  * futex() across a migration: timeouts on another node's clock, and restarts.
  */
 #include <linux/futex.h>
+#include <linux/openmosix/clocks.h>
 #include <linux/openmosix/cpu.h>
 #include <linux/openmosix/kick.h>
 #include <linux/openmosix/task.h>
@@ -13,12 +14,11 @@
 /**
  * openmosix_futex - run futex() in the current guest
  * @args: its six arguments
- * @realtime_ahead: home's CLOCK_REALTIME minus this node's, in nanoseconds
  * @waited: nanoseconds of a relative timeout that have already passed
  *
  * Return: the raw result, restart codes included.
  */
-long openmosix_futex(const u64 *args, s64 realtime_ahead, u64 waited)
+long openmosix_futex(const u64 *args, u64 waited)
 {
 	int op = args[1], cmd = op & FUTEX_CMD_MASK;
 	struct timespec64 time;
@@ -37,7 +37,7 @@ long openmosix_futex(const u64 *args, s64 realtime_ahead, u64 waited)
 		end = ktime_add_safe(ktime_get(), end - min_t(u64, end, waited));
 	else if (cmd != FUTEX_LOCK_PI && !(op & FUTEX_CLOCK_REALTIME))
 		end = timens_ktime_to_host(CLOCK_MONOTONIC, end);
-	else if (check_sub_overflow(end, realtime_ahead, &end))
+	else if (check_sub_overflow(end, openmosix_realtime_ahead(), &end))
 		end = KTIME_MAX;
 	end = max(end, 0);
 	return do_futex(u64_to_user_ptr(args[0]), op, args[2], &end, u64_to_user_ptr(args[4]),

@@ -19,8 +19,6 @@
 #include <linux/sched/user.h>
 #include <linux/shmem_fs.h>
 #include <linux/syscalls.h>
-#include <linux/time_namespace.h>
-#include <vdso/datapage.h>
 
 #include <asm/elf.h>
 
@@ -61,15 +59,6 @@ static struct linux_binfmt guest_format = {
 	.load_binary = load_guest,
 };
 
-/* Make the vDSO of @ns fall back to a system call for @clock, which the home node answers. */
-static void force_clock_syscall(struct time_namespace *ns, clockid_t clock)
-{
-	struct vdso_time_data *data = page_address(ns->vvar_page);
-
-	for (int i = 0; i < CS_BASES; i++)
-		data->clock_data[i].offset[clock] = (struct timens_offset){ .sec = S64_MIN };
-}
-
 /**
  * openmosix_become_guest - give the current task an ordinary, empty user address space
  *
@@ -96,12 +85,6 @@ int openmosix_become_guest(void)
 	/* See openmosix_allow_huge(). */
 	if (!ret)
 		mm_flags_set(MMF_DISABLE_THP_COMPLETELY, current->mm);
-	/*
-	 * The namespace applies the CLOCK_MONOTONIC offset to the raw clock too. That offset is
-	 * wrong for the raw clock, because both nodes adjust CLOCK_MONOTONIC.
-	 */
-	if (!ret && current->nsproxy->time_ns != &init_time_ns)
-		force_clock_syscall(current->nsproxy->time_ns, CLOCK_MONOTONIC_RAW);
 	return ret;
 }
 
@@ -138,56 +121,6 @@ out:
 	if (new)
 		abort_creds(new);
 	return -ENOMEM;
-}
-
-/* Check whether @now + @ahead is a valid clock value. */
-static bool is_valid_time(s64 now, s64 ahead)
-{
-	s64 sum;
-
-	return !check_add_overflow(now, ahead, &sum) && sum >= 0 && sum <= KTIME_MAX / 2;
-}
-
-/**
- * openmosix_set_clocks - make the current task's clocks continue from those of its home node
- * @monotonic: the task's CLOCK_MONOTONIC minus this node's, in nanoseconds
- * @boottime: the task's CLOCK_BOOTTIME minus this node's, in nanoseconds
- * @realtime: the task's CLOCK_REALTIME minus this node's, in nanoseconds
- *
- * Must be called before openmosix_become_guest(), which enters the new time namespace.
- *
- * Time namespaces have no CLOCK_REALTIME offset, but the vDSO applies the offset in its data page
- * to any clock. System calls that read CLOCK_REALTIME are forwarded to the home node. The vDSO
- * falls back to such a call for the coarse clock and time(), which follow the home node's tick, so
- * that a file that was just written never has a timestamp in the future. CLOCK_TAI is forwarded
- * too, because the TAI offset may be set on one node and not on another.
- *
- * Return: 0, -ERANGE for offsets that /proc/PID/timens_offsets would also reject, or -errno.
- */
-int openmosix_set_clocks(s64 monotonic, s64 boottime, s64 realtime)
-{
-	struct timespec64 real = ns_to_timespec64(realtime);
-	struct timens_offset offset = { .sec = real.tv_sec, .nsec = real.tv_nsec };
-	struct vdso_time_data *data;
-	struct time_namespace *ns;
-	unsigned int i;
-	int ret;
-
-	if (!is_valid_time(ktime_get(), monotonic) ||
-	    !is_valid_time(ktime_get_boottime(), boottime))
-		return -ERANGE;
-	ret = ksys_unshare(CLONE_NEWTIME);
-	if (ret)
-		return ret;
-	ns = current->nsproxy->time_ns_for_children;
-	ns->offsets.monotonic = ns_to_timespec64(monotonic);
-	ns->offsets.boottime = ns_to_timespec64(boottime);
-	data = page_address(ns->vvar_page);
-	for (i = 0; i < CS_BASES; i++)
-		data->clock_data[i].offset[CLOCK_REALTIME] = offset;
-	force_clock_syscall(ns, CLOCK_REALTIME_COARSE);
-	force_clock_syscall(ns, CLOCK_TAI);
-	return 0;
 }
 
 /* ---- layout ---- */

@@ -46,6 +46,7 @@ static struct fsnotify_group *watch_group __ro_after_init;
  * @prune_at: value of @nr at which unmapped files are pruned
  * @lock: protects the fields below, and the fields of each file that events modify
  * @sleeper: task to wake on an event
+ * @takes: number of calls of openmosix_watch_take() that have found events
  * @pending: an event has occurred since openmosix_watch_take()
  * @open: a file was open for writing when last checked
  */
@@ -57,6 +58,7 @@ struct openmosix_watch {
 	unsigned int prune_at;
 	spinlock_t lock;
 	struct task_struct *sleeper;
+	u32 takes;
 	bool pending;
 	bool open;
 };
@@ -71,6 +73,7 @@ struct openmosix_watch {
  * @min_size: minimum file size since openmosix_watch_take() [lock]
  * @taken_changed: snapshot of @changed by openmosix_watch_take()
  * @taken_min_size: snapshot of @min_size by openmosix_watch_take()
+ * @ever_changed: @taken_changed has been set
  * @mapped: found among the mappings during pruning
  */
 struct watched_file {
@@ -82,6 +85,7 @@ struct watched_file {
 	loff_t min_size;
 	bool taken_changed;
 	loff_t taken_min_size;
+	bool ever_changed;
 	bool mapped;
 };
 
@@ -405,15 +409,28 @@ bool openmosix_watch_take(struct openmosix_watch *watch)
 		file = rb_entry(node, struct watched_file, node);
 		file->taken_changed = file->changed;
 		file->taken_min_size = file->min_size;
+		file->ever_changed |= file->changed;
 		file->changed = false;
 		file->min_size = LLONG_MAX;
 	}
-	watch->pending = false;
+	WRITE_ONCE(watch->takes, watch->takes + watch->pending);
+	/* Pairs with openmosix_watch_takes(). */
+	smp_store_release(&watch->pending, false);
 	watch->open = false;
 	return true;
 }
 
-/* Fill in @out for @vma. Return true if the file changed or the mapping has a stay reason. */
+/**
+ * openmosix_watch_takes - count the calls of openmosix_watch_take() that have found events
+ */
+u32 openmosix_watch_takes(const struct openmosix_watch *watch)
+{
+	/* A caller that has found no event must see the call that has taken it. */
+	smp_rmb();
+	return READ_ONCE(watch->takes);
+}
+
+/* Fill in @out for @vma. Return true if the file ever changed or the mapping has a stay reason. */
 static bool check_vma(struct openmosix_watch *watch, struct vm_area_struct *vma,
 		      struct openmosix_area *out)
 {
@@ -429,7 +446,10 @@ static bool check_vma(struct openmosix_watch *watch, struct vm_area_struct *vma,
 		if (!file || !is_watched(file)) {
 			/* Changes to this file would go undetected. */
 			out->stay = OPENMOSIX_STAY_MONKEY;
-		} else if (file->taken_changed) {
+			continue;
+		}
+		out->ever_changed |= file->ever_changed;
+		if (file->taken_changed) {
 			out->changed = true;
 			min_size = min(min_size, file->taken_min_size);
 		}
@@ -441,11 +461,11 @@ static bool check_vma(struct openmosix_watch *watch, struct vm_area_struct *vma,
 			watch->open = true;
 		out->stay |= openmosix_vma_stay(vma) | openmosix_shares(vma);
 	}
-	return out->changed || out->stay;
+	return out->ever_changed || out->stay;
 }
 
 /**
- * openmosix_watch_next - find the next mapping that is stale or requires a return home
+ * openmosix_watch_next - find the next mapping that may be stale or requires a return home
  * @watch: the watch
  * @mm: home address space
  * @from: address at which the search starts

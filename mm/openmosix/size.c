@@ -68,21 +68,29 @@ static bool charge(struct mem_cgroup *group, long pages, bool may_oom)
 	return true;
 }
 
+/* Get the group that has no limit, and no count of references. */
+static struct mem_cgroup *root_group(void)
+{
+#ifdef CONFIG_MEMCG
+	return root_mem_cgroup;
+#else
+	return NULL;
+#endif
+}
+
 /**
  * openmosix_show_resident - account remote memory to a home address space
  * @mm: home address space of a migrated process
  * @group: the charged cgroup; looked up on the first charge
  * @shown: pages accounted so far
  * @bytes: size reported by the guest's node; 0 removes the charge
- * @may_oom: exceeding the limit is an OOM event, whose victim is the current process
- *
- * The memory counts against the cgroup limit as if it were local.
+ * @limit: the effect of the cgroup limit
  *
  * Return: the pages now accounted, at most the size of the address space, or -ENOMEM if the cgroup
  * limit would be exceeded.
  */
 long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, unsigned long shown,
-			     u64 bytes, bool may_oom)
+			     u64 bytes, enum openmosix_limit limit)
 {
 	unsigned long pages = min_t(u64, bytes >> PAGE_SHIFT, READ_ONCE(mm->total_vm));
 	long ret = 0;
@@ -90,8 +98,8 @@ long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, un
 	if (pages == shown)
 		return shown;
 	if (!*group)
-		*group = get_mem_cgroup_from_mm(mm);
-	if (charge(*group, (long)(pages - shown), may_oom)) {
+		*group = limit == OPENMOSIX_LIMIT_EXEMPT ? root_group() : get_mem_cgroup_from_mm(mm);
+	if (charge(*group, (long)(pages - shown), limit == OPENMOSIX_LIMIT_KILLS)) {
 		add_mm_counter(mm, MM_ANONPAGES, (long)(pages - shown));
 	} else {
 		pages = shown;

@@ -6,6 +6,7 @@
  * socket_lock_t, so that what it says about the fields behind is right only by
  * luck. openmosix/sys/socket.rs is built on these functions.
  */
+#include <linux/inetdevice.h>
 #include <linux/openmosix/net.h>
 #include <net/addrconf.h>
 #include <net/inet_connection_sock.h>
@@ -156,6 +157,59 @@ bool openmosix_is_local_address(const u8 *bytes)
 	if (ipv6_addr_v4mapped(&addr))
 		return inet_addr_type(&init_net, addr.s6_addr32[3]) == RTN_LOCAL;
 	return IS_ENABLED(CONFIG_IPV6) && ipv6_chk_addr(&init_net, &addr, NULL, 0);
+}
+
+/* Count @addr in @seen, and let it replace @out with the same chance as each earlier one. */
+static void consider(const struct in6_addr *addr, u32 *seen, u8 *out)
+{
+	if (!get_random_u32_below(++*seen))
+		memcpy(out, addr, sizeof(*addr));
+}
+
+static void consider_ipv6(struct net_device *dev, u32 *seen, u8 *out)
+{
+#if IS_ENABLED(CONFIG_IPV6)
+	const u32 unsuitable = IFA_F_TEMPORARY | IFA_F_TENTATIVE | IFA_F_DEPRECATED;
+	struct inet6_dev *idev = __in6_dev_get(dev);
+	struct inet6_ifaddr *ifa;
+
+	if (!idev)
+		return;
+	list_for_each_entry_rcu(ifa, &idev->addr_list, if_list) {
+		if (!ifa->scope && !(READ_ONCE(ifa->flags) & unsuitable))
+			consider(&ifa->addr, seen, out);
+	}
+#endif
+}
+
+/**
+ * openmosix_any_address - choose one of the addresses at which other machines may reach this one
+ * @out: 16 bytes for an IPv6 address, or an IPv4-mapped one; unchanged if there is none
+ *
+ * Context: any.
+ */
+void openmosix_any_address(u8 *out)
+{
+	struct net_device *dev;
+	u32 seen = 0;
+
+	guard(rcu)();
+	for_each_netdev_rcu(&init_net, dev) {
+		struct in_device *in_dev = __in_dev_get_rcu(dev);
+		const struct in_ifaddr *ifa;
+		struct in6_addr mapped;
+
+		if (!netif_running(dev) || !netif_carrier_ok(dev) || dev->flags & IFF_LOOPBACK)
+			continue;
+		consider_ipv6(dev, &seen, out);
+		if (!in_dev)
+			continue;
+		in_dev_for_each_ifa_rcu(ifa, in_dev) {
+			ipv6_addr_set_v4mapped(ifa->ifa_local, &mapped);
+			if (READ_ONCE(ifa->ifa_scope) == RT_SCOPE_UNIVERSE)
+				consider(&mapped, &seen, out);
+		}
+	}
 }
 
 /**

@@ -45,7 +45,9 @@ pub(super) fn check(id: NodeId, life: u32, from: Ip, purpose: Purpose) -> Result
     let is_up = known.is_some_and(|peer| peer.is_up());
     let announced = gossip::address(id);
     // The map is outdated if other nodes have followed this one to its new address.
-    if is_up || announced != Some(from) {
+    // A node with several networks is the same on each of them.
+    let is_same = life != 0 && owner.is_none() && gossip::contact(id).identity == life;
+    if is_up || (announced != Some(from) && !is_same) {
         if owner.is_some() {
             return Err(Refusal::UnknownNode);
         }

@@ -86,11 +86,15 @@ impl Directory for Configured {
     }
 
     fn life(&self) -> u32 {
-        LIFE.load(Relaxed)
+        identity()
     }
 
     fn address(&self, node: NodeId, number: usize) -> Option<Address> {
         address(node, number)
+    }
+
+    fn is_up(&self, node: NodeId) -> bool {
+        is_up(node)
     }
 
     fn is_known(&self, ip: Ip) -> bool {
@@ -160,6 +164,11 @@ static ME: Atomic<u32> = Atomic::new(0);
 /// This node's incarnation in handshakes. It is random, because it identifies the node at any
 /// address, and two machines with the same id may start in the same second.
 static LIFE: Atomic<u32> = Atomic::new(0);
+
+/// Returns this node's incarnation in handshakes.
+pub(super) fn identity() -> u32 {
+    LIFE.load(Relaxed)
+}
 
 /// Returns a number for a life that begins now: the time in seconds.
 pub(super) fn new_life() -> u32 {

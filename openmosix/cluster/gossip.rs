@@ -16,10 +16,14 @@ use super::{
     with, //
 };
 use crate::{
-    balance::vector::Standing,
+    balance::vector::{
+        NodeContact,
+        Standing, //
+    },
     error::Growing,
     link::Kind,
     sys::{
+        self,
         machine::now_ms,
         trace, //
     },
@@ -35,7 +39,7 @@ use crate::{
         Flags,
         Full,
         Message, //
-    }, //
+    },
 };
 use kernel::prelude::*;
 
@@ -121,6 +125,24 @@ pub(super) fn address(node: NodeId) -> Option<Ip> {
         events::host(&member.vector.address).filter(|_| !member.standing.is_down())
     })
     .flatten()
+}
+
+/// Announces another of this node's addresses. Called once in each period.
+pub(crate) fn rotate_address() {
+    let contact = NodeContact {
+        identity: config::identity(),
+        address: sys::address::any_local(),
+    };
+    with(|balancer| balancer.own.contact = contact);
+}
+
+/// Returns the means to reach a node on another network, unless the node is unknown or down.
+pub(super) fn contact(node: NodeId) -> NodeContact {
+    let told = with(|balancer| {
+        let member = balancer.view.get(node)?;
+        (!member.standing.is_down()).then_some(member.vector.contact)
+    });
+    told.flatten().unwrap_or(NodeContact::NONE)
 }
 
 /// So many bytes of a process went to a node in so many microseconds.

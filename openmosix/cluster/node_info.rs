@@ -84,6 +84,11 @@ impl NodeInfo {
         self.vector.processors.count()
     }
 
+    /// Returns the number of its processors that the balancer counts as fast.
+    pub(crate) fn cores(&self) -> u16 {
+        self.cpus() - self.vector.processors.slow()
+    }
+
     /// Its load, in openMosix's units.
     pub(crate) fn load(&self) -> u32 {
         self.vector.processors.load(self.vector.running)

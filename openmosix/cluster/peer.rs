@@ -8,10 +8,12 @@
 //! `Leave` frame from the node itself ends every connection to it at once.
 
 use super::{
-    config,
-    gossip,
-    id_self,
-    route::PeerRoute, //
+    config, events, gossip, id_self,
+    route::PeerRoute,
+    sleep::{
+        self,
+        PeerSleep, //
+    },
 };
 use crate::{
     backoff::Backoff,
@@ -131,6 +133,7 @@ pub(super) struct Peer {
     /// Whether there is a connection: a copy for those who look in passing.
     up: Atomic<bool>,
     stopped: Atomic<bool>,
+    pub(super) sleep: PeerSleep,
     #[pin]
     contact: Mutex<Contact>,
     #[pin]
@@ -187,6 +190,7 @@ impl Peer {
                 route <- new_spinlock!(PeerRoute::new(ip), "Peer::route"),
                 up: Atomic::new(false),
                 stopped: Atomic::new(false),
+                sleep: PeerSleep::new(),
                 contact <- new_mutex!(
                     Contact {
                         connection: None,
@@ -275,6 +279,9 @@ impl Peer {
         let Ok(ends) = connection.ends() else {
             return;
         };
+        if !peer.route().is_life(connection.life()) {
+            sleep::restarted(peer);
+        }
         let has_new_ends = peer.route.lock().connected(connection.life(), ends);
         config::note_self(ends.0, connection.reports_move());
         let old = {
@@ -305,6 +312,7 @@ impl Peer {
         }
         gossip::up(peer.id);
         peer.tell_name(&connection);
+        sleep::tell(peer);
         // Not before: an answer has the address of this node, which may have been learned just now.
         let stream = Stream::new(connection.clone(), 0);
         match Receiver::new(stream, peer.clone(), &workqueue::LINKS) {
@@ -379,13 +387,16 @@ impl Peer {
         // The node with the greater id calls, but it may not know a new address of this node.
         let silent_ms = peer.contact.lock().heard.elapsed().as_millis();
         let is_overdue = route.has_life() && !peer.is_up() && silent_ms > CALL_BACK_MS;
-        let has_moved = is_overdue || route.local().is_some_and(|ip| !is_local(ip));
+        // The peer calls a sleeping node only once a minute.
+        let has_woken = route.has_life() && !peer.is_up() && peer.sleep.is_behind();
+        let has_moved = is_overdue || has_woken || route.local().is_some_and(|ip| !is_local(ip));
         if id_self().is_none_or(|me| me < peer.id && !has_moved) || !peer.is_due(&route) {
             return;
         }
         // A closed cluster admits only a known incarnation at an address that is not in the map.
         let may_follow = route.has_life() || config::with_map(|_, closed| closed) == Some(false);
-        let announced = gossip::address(peer.id).filter(|_| may_follow);
+        let other = events::host(&gossip::contact(peer.id).address);
+        let announced = [gossip::address(peer.id), other].map(|ip| ip.filter(|_| may_follow));
         let ip = match peer.is_up() {
             true => route.current,
             false => peer.route.lock().next_address(announced, is_local),
@@ -463,6 +474,8 @@ impl Receive for Arc<Peer> {
                 gossip::measured(self.id, us);
             }
             Kind::HostName => self.contact.lock().name = Some(frame.read()?),
+            Kind::Sleep => sleep::heard(self, frame.read()?)?,
+            Kind::SleepNoted => sleep::noted(self, frame.read()?)?,
             Kind::Leave => return Ok(false),
             _ => return Err(EPROTO),
         }

@@ -76,16 +76,17 @@ impl PeerRoute {
 
     /// Returns the address for the next attempt to connect. Attempts rotate through the candidates.
     ///
-    /// `announced` is the peer's address according to gossip. If this node has taken over the
-    /// peer's address, the two may have exchanged addresses.
+    /// `announced` is the peer's address according to gossip, and `other` one of its further ones.
+    /// If this node has taken over the peer's address, the two may have exchanged addresses.
     pub(super) fn next_address(
         &mut self,
-        announced: Option<Ip>,
+        [announced, other]: [Option<Ip>; 2],
         is_local: impl Fn(Ip) -> bool,
     ) -> Ip {
         let candidates = [
             announced.filter(|ip| *ip != self.current),
             Some(self.current),
+            other.filter(|ip| *ip != self.current && Some(*ip) != announced),
             self.has_moved().then_some(self.configured),
             self.local().filter(|_| is_local(self.current)),
         ];

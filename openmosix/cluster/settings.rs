@@ -15,6 +15,24 @@ use crate::{
     },
     sys::machine, //
 };
+use kernel::sync::atomic::{
+    Atomic,
+    Relaxed, //
+};
+
+/// See [`exempts_remote`]. It is read for each call, and so is not part of [`Settings`].
+static EXEMPTS_REMOTE: Atomic<bool> = Atomic::new(false);
+
+/// Returns whether the limits of control groups ignore the resources that their processes use on
+/// other nodes (`exemptremote`). Does not sleep.
+pub(crate) fn exempts_remote() -> bool {
+    EXEMPTS_REMOTE.load(Relaxed)
+}
+
+/// Sets [`exempts_remote`].
+pub(crate) fn set_exempts_remote(is_on: bool) {
+    EXEMPTS_REMOTE.store(is_on, Relaxed);
+}
 
 /// Whether processes of this node are placed (`balance`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,8 +60,12 @@ pub(crate) struct Settings {
     pub(crate) root: bool,
     /// Speed of a processor; 0 is the one that was measured last.
     pub(crate) speed: u32,
+    /// All processors count as slow, so that jobs prefer other nodes (`offload`).
+    pub(crate) offload: bool,
     /// The limits of the node.
     pub(crate) limits: LoadLimits,
+    /// Seconds for which guests wait for a sleeping home node; 0 is no limit (`maxsleep`).
+    pub(crate) max_sleep_s: u32,
     /// How slow processes of this node forget.
     pub(crate) slow: Decay,
     /// How fast others do.
@@ -64,7 +86,9 @@ impl Settings {
             },
             root: false,
             speed: 0,
+            offload: false,
             limits: LoadLimits::NONE,
+            max_sleep_s: 0,
             slow: Decay::SLOW,
             fast: Decay::FAST,
         }
@@ -86,7 +110,9 @@ impl Settings {
             .with(self.switches, true);
         own.expel = self.expel;
         own.bring = self.bring;
-        own.processors = Processors::new(machine::cpus(), self.speed());
+        let cpus = machine::cpus();
+        let fast = if self.offload { 0 } else { machine::cores() };
+        own.processors = Processors::new(cpus, self.speed()).with_slow(cpus.saturating_sub(fast));
         own.limits = self.limits;
     }
 }

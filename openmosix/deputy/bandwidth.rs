@@ -8,6 +8,7 @@
 
 use super::Deputy;
 use crate::{
+    cluster::settings::exempts_remote,
     process::Process,
     sys::{
         machine::now_ns,
@@ -49,7 +50,8 @@ pub(super) struct BandwidthState {
 /// Returns the milliseconds that a guest may run on credit, or `None` without a limit.
 fn slice_ms() -> Option<u64> {
     let quota_ns = task::cpu_quota();
-    (quota_ns > 0).then(|| (quota_ns / NSEC_PER_MSEC as u64).clamp(MIN_SLICE_MS, MAX_SLICE_MS))
+    (quota_ns > 0 && !exempts_remote())
+        .then(|| (quota_ns / NSEC_PER_MSEC as u64).clamp(MIN_SLICE_MS, MAX_SLICE_MS))
 }
 
 impl Deputy {

@@ -95,6 +95,8 @@ pub(super) enum CallExecution {
     InPlace,
     /// The call has not run. It is restarted after a return home.
     Deferred,
+    /// The call has not run. It is restarted once the guest has waited for memory.
+    Postponed,
 }
 
 impl Deputy {
@@ -111,6 +113,11 @@ impl Deputy {
         let is_allowed = self.enforce_filters(&call)?;
         let mut header = CallHeader::new(frame.seq(), &call);
         self.catch_up(process, &call)?;
+        if call.flags.contains(CallFlag::Starved) && !signal::pending() {
+            let end = self.postpone(process)?;
+            let replied = self.reply(process, &header, &args, end, CallExecution::Postponed);
+            return replied.map(|()| None);
+        }
         let transferred = match self.try_direct(process, &call, &mut header.seq)? {
             DirectOutcome::AtHome => None,
             DirectOutcome::Done(result) => Some(result),
@@ -190,6 +197,13 @@ impl Deputy {
         }
         sys::task::after_call();
         Ok(())
+    }
+
+    /// Ends a call that has not run. The guest may be recalled, but signals wait for the restart.
+    #[inline(never)]
+    fn postpone(&self, process: &Process) -> Result<CallEnd> {
+        let delivery = EventDelivery::send(&mut self.stopped_guest(process), false)?;
+        Ok(self.dialogue(|it| it.end_call(RESTART_NOINTR, true, &delivery)))
     }
 
     /// Has the guest execute a read or a write, if it offers to. `seq` follows the guest's requests.

@@ -29,6 +29,7 @@ use crate::{
     },
     wire::life::Stale, //
 };
+use core::mem::replace;
 use kernel::{
     prelude::*,
     sync::Arc, //
@@ -86,26 +87,44 @@ impl Deputy {
     /// home.
     #[inline(never)]
     pub(super) fn send_invalidations(&self, process: &Process) -> Result {
-        // Several threads return home instead, if they can. The parent of a `vfork()` child handles
-        // the events for the memory that both use.
-        let returns = process.threads().count() > 1 && process.fits_home();
-        if returns || self.is_vfork_child() || !self.files.take() {
+        // The parent of a `vfork()` child handles the events for the memory that both use.
+        if self.is_vfork_child() {
             return Ok(());
         }
+        // Several threads return home instead, if they can.
+        let is_threaded = process.threads().count() > 1;
+        if !(is_threaded && process.fits_home()) && self.files.take() {
+            self.send_taken()?;
+        }
+        let takes = self.files.takes();
+        if replace(&mut self.state.lock().files.takes, takes) == takes || !is_threaded {
+            return Ok(());
+        }
+        // Another deputy may have taken the events, and its thread may not have acted on them yet.
+        self.each_area(|area| match area.ever_changed {
+            true => self.send_stale(area, area.end - area.start),
+            false => Ok(()),
+        })
+    }
+
+    fn send_stale(&self, area: &Area, kept: usize) -> Result {
+        let stale = Stale {
+            start: area.start as u64,
+            len: (area.end - area.start) as u64,
+            kept: kept as u64,
+        };
+        self.stream.send(0, &stale)
+    }
+
+    /// Sends the ranges that the last [`FileWatch::take`] has found stale.
+    fn send_taken(&self) -> Result {
         let mut needs_home = false;
         self.each_area(|area| {
             needs_home |= area.stay != 0;
-            if !area.changed {
-                return Ok(());
+            match area.changed {
+                true => self.send_stale(area, area.kept),
+                false => Ok(()),
             }
-            self.stream.send(
-                0,
-                &Stale {
-                    start: area.start as u64,
-                    len: (area.end - area.start) as u64,
-                    kept: area.kept as u64,
-                },
-            )
         })?;
         let files = &mut self.state.lock().files;
         (files.invalidated_ms, files.needs_home) = (now_ms(), needs_home);
@@ -147,7 +166,7 @@ impl Deputy {
         self.state.lock().files.needs_home
     }
 
-    /// Calls `visit` for each mapping whose file had an event at the last [`FileWatch::take`], or
+    /// Calls `visit` for each mapping whose file has had an event at any [`FileWatch::take`], or
     /// can be modified through a mapping.
     fn each_area(&self, mut visit: impl FnMut(&Area) -> Result) -> Result {
         let mut from = 0;

@@ -209,6 +209,14 @@ impl PageStream {
         }
     }
 
+    /// Sends a request that the guest's node answers at once, and whose failure is harmless.
+    pub(super) fn ask<'a, M: RequestMessage<'a>>(
+        &self,
+        message: &M,
+    ) -> Result<ReplyFrame<M::Reply>> {
+        self.request(Deadline::ms(limits::USAGE_POLL_MS), message)
+    }
+
     /// Fetches up to `count` contiguous pages of the guest.
     pub(super) fn copy(&self, deadline: Deadline, addr: u64, count: usize) -> Result<FetchReply> {
         let fetch = pages::Fetch {
@@ -262,14 +270,7 @@ impl PageStream {
 
     /// Tells the guest's node that its eviction has found no other node.
     pub(crate) fn refuse_eviction(&self) -> Result {
-        let done = self.request(Deadline::ms(limits::USAGE_POLL_MS), &pages::EvictRefused {})?;
-        done.read().map(drop)
-    }
-
-    /// Asks the guest to stop sending its memory.
-    pub(super) fn cancel_memory(&self) -> Result {
-        let done = self.request(Deadline::ms(REMOTE_ACCESS_MS), &pages::CancelMemory {})?;
-        done.read().map(drop)
+        self.ask(&pages::EvictRefused {})?.read().map(drop)
     }
 
     /// Applies encoded [`Changes`] to the guest's memory.

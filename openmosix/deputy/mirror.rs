@@ -3,24 +3,31 @@
 //! Home's record of the per-process state of a guest. The deputies of all threads share it.
 
 use crate::{
-    process::Process,
+    process::{
+        clock::ClockBase,
+        Process, //
+    },
     sys::{
         atomic::fetch_max,
+        clocks,
         task, //
     },
     wire::call::{
         CallTotals,
         ResourceLimits, //
-    }, //
+    },
 };
 use kernel::{
     new_spinlock,
     prelude::*,
     sync::{
-        atomic::Atomic,
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
         Arc,
         SpinLock, //
-    }, //
+    },
 };
 
 /// The settings that a guest has received, and the totals that it has reported.
@@ -29,18 +36,21 @@ pub(crate) struct GuestMirror {
     /// `None` while a call of the guest changes the limits.
     #[pin]
     limits: SpinLock<Option<ResourceLimits>>,
-    /// `CLOCK_REALTIME` minus `CLOCK_MONOTONIC` in nanoseconds. Setting the clock changes this.
-    realtime_offset_ns: i64,
+    /// The [`ClockBase`] of the guest's clocks. Setting the time changes the first part, and a
+    /// sleep the second.
+    pub(super) boot_time_ns: Atomic<i64>,
+    pub(super) slept_ns: Atomic<i64>,
     local_calls: Atomic<u64>,
     overhead_ns: Atomic<u64>,
 }
 
 impl GuestMirror {
     /// Creates the record of a new guest.
-    pub(crate) fn new(limits: ResourceLimits, realtime_offset_ns: i64) -> Result<Arc<Self>> {
+    pub(crate) fn new(limits: ResourceLimits, base: ClockBase) -> Result<Arc<Self>> {
         let mirror = pin_init!(Self {
             limits <- new_spinlock!(Some(limits), "GuestMirror::limits"),
-            realtime_offset_ns,
+            boot_time_ns: Atomic::new(base.boot_time_ns),
+            slept_ns: Atomic::new(base.slept_ns),
             local_calls: Atomic::new(0),
             overhead_ns: Atomic::new(0),
         });
@@ -49,7 +59,11 @@ impl GuestMirror {
 
     /// Creates the record of a child, which inherits the settings.
     pub(super) fn fork(&self) -> Result<Arc<Self>> {
-        Self::new(self.limits(), self.realtime_offset_ns)
+        let base = ClockBase {
+            boot_time_ns: self.boot_time_ns.load(Relaxed),
+            slept_ns: self.slept_ns.load(Relaxed),
+        };
+        Self::new(self.limits(), base)
     }
 
     /// Returns the limits that the guest has, or receives with the next reply.
@@ -69,7 +83,7 @@ impl GuestMirror {
     /// Returns whether another process has changed the limits or the real-time clock.
     pub(super) fn is_outdated(&self) -> bool {
         let is_changed = |limits| limits != task::resource_limits();
-        self.realtime_offset_ns != task::realtime_offset_ns()
+        self.boot_time_ns.load(Relaxed) != clocks::boot_time_ns()
             || self.limits.lock().is_some_and(is_changed)
     }
 

@@ -41,12 +41,16 @@ use crate::{
         task, //
     },
     wire::{
+        bypass::Lend,
         life::{
             Fault,
             MemoryRequest,
             Quiesced, //
         },
-        pages::Zeros,
+        pages::{
+            CancelMemory,
+            Zeros, //
+        },
         prepare::{
             Abort,
             Reason, //
@@ -83,6 +87,8 @@ pub(crate) struct QuiescedThread {
 pub(crate) struct ReturnedThread {
     thread: ThreadImage,
     fault: Option<Fault>,
+    /// Home repeats the faulting access instead, because the limits have changed there.
+    retries: bool,
     /// Signals that home has sent, and that the guest has not delivered.
     undelivered: KVVec<signal::Delivery>,
 }
@@ -169,12 +175,11 @@ impl ReturnedThread {
         if !signal::has_call_mask() {
             signal::set_blocked(thread.blocked);
         }
-        // An access that the old limits did not allow is retried under the new ones.
-        let retries =
-            |fault: &Fault| deputy.mirror.is_outdated() && signal::is_unmapped(&fault.info);
+        let is_unmapped = fault.is_some_and(|it| signal::is_unmapped(&it.info));
         let returned = Self {
             thread,
-            fault: fault.filter(|it| !retries(it)),
+            fault,
+            retries: is_unmapped && deputy.mirror.is_outdated(),
             undelivered,
         };
         let boxed = KBox::new(returned, GFP_KERNEL).ok().filter(|_| is_complete);
@@ -215,7 +220,7 @@ impl ReturnedThread {
         task.continue_wait(state, cpu);
         task.install_registrations()?;
         cpu.install()?;
-        if let Some(fault) = &self.fault {
+        if let Some(fault) = self.fault.as_ref().filter(|_| !self.retries) {
             cpu::set_trap(&Trap {
                 number: fault.trap,
                 error: fault.error,
@@ -278,7 +283,7 @@ impl Deputy {
                     pages = pages.and_then(|sum| Ok(sum + sink(frame)?));
                     if pages.is_err_and(|it| !matches!(it, MigrationError::GuestLost(_))) {
                         // If this fails, the guest sends everything.
-                        let _ = self.pages.cancel_memory();
+                        let _ = self.pages.ask(&CancelMemory {});
                     }
                 }
                 Kind::ImageEnd => return pages,
@@ -288,6 +293,18 @@ impl Deputy {
             if let Err(MigrationError::GuestLost(_)) = pages {
                 return pages;
             }
+        }
+    }
+
+    /// Lets another node read the memory of a quiesced process.
+    pub(crate) fn lend_memory(&self, lend: &Lend) -> Result<(), MigrationError> {
+        let lost = MigrationError::GuestLost;
+        self.stream.send(0, lend).map_err(lost)?;
+        let frame = ImageReader::new(self).next_part().map_err(lost)?;
+        match frame.kind() {
+            Kind::ImageEnd => Ok(()),
+            Kind::Abort => Err(refusal(&frame).map_err(lost)?),
+            _ => Err(lost(EPROTO)),
         }
     }
 

@@ -173,7 +173,7 @@ impl<'a> ReceiveLoop<'a> {
             DeputyWait::Anything => self.receive_or_pause(),
             DeputyWait::RestartedCall => {
                 usage::poll_if_overdue(self.deputy, self.process)?;
-                let received = self.recv_killable(Deadline::ms(RESTART_MS));
+                let received = self.recv_freezable(Deadline::ms(RESTART_MS));
                 self.unless_idle(received.map(Some))
             }
             DeputyWait::Pause | DeputyWait::Image => self.receive_response(),
@@ -191,6 +191,11 @@ impl<'a> ReceiveLoop<'a> {
 
     fn recv_killable(&self, deadline: Deadline) -> Result<Frame> {
         self.deputy.stream.recv(Wait::Killable, deadline)
+    }
+
+    /// Receives outside a call. This node must be able to sleep even if its network is down.
+    fn recv_freezable(&self, deadline: Deadline) -> Result<Frame> {
+        self.deputy.stream.recv(Wait::Freezable, deadline)
     }
 
     /// Receives from a running guest, unless an event at home requires a pause.
@@ -229,6 +234,8 @@ impl<'a> ReceiveLoop<'a> {
 
     /// Asks the guest to pause for a signal, a migration request or a file event.
     fn pause(&mut self) -> Result {
+        // The guest keeps running while this node sleeps.
+        sys::clocks::freeze_for_sleep();
         let (deputy, since) = (self.deputy, Instant::now());
         sys::task::after_call();
         let wanted = deputy.recall_reason(self.process).is_some() || deputy.is_pause_due();
@@ -262,10 +269,14 @@ impl<'a> ReceiveLoop<'a> {
         let limit = *self
             .limit
             .get_or_insert_with(|| Deadline::ms(BUSY_PAUSE_MS));
-        match self.recv_killable(Deadline::ms(PAUSE_MS)) {
+        match self.recv_freezable(Deadline::ms(PAUSE_MS)) {
             received if fatal_signal_pending() => {
                 received.map_or(Ok(()), |frame| self.keep_writes(frame))?;
                 self.die_if_killed().and(Err(EINTR))
+            }
+            Err(error) if error == ETIMEDOUT && deputy.stream.connection().is_dormant() => {
+                self.limit = None;
+                Ok(None)
             }
             // The guest is in a long local system call, or its node is overloaded.
             Err(error) if error == ETIMEDOUT && !limit.is_over() && deputy.node_responds() => {
@@ -287,7 +298,7 @@ impl<'a> ReceiveLoop<'a> {
 
     /// Receives from a thread in `vfork()`, which cannot respond until `child` releases it.
     fn receive_in_vfork(&self, child: &Process) -> Result<Option<Frame>> {
-        match self.recv_killable(Deadline::ms(VFORK_MS)) {
+        match self.recv_freezable(Deadline::ms(VFORK_MS)) {
             Err(error) if error == ETIMEDOUT => {}
             received => return received.map(Some),
         }
@@ -362,10 +373,6 @@ impl<'a> ReceiveLoop<'a> {
                 self.handle_paused(&paused)
             }
             Kind::Evict => handle_evict(process, &frame),
-            Kind::Starved => {
-                deputy.dialogue(DeputyDialogue::time_out);
-                Ok(())
-            }
             _ => Err(EPROTO),
         }
     }

@@ -67,6 +67,8 @@ impl Timers {
 pub(super) struct FileState {
     /// The time of the last invalidation, in milliseconds since boot.
     pub(super) invalidated_ms: u64,
+    /// The number of batches of events that the guest's thread has been told of.
+    pub(super) takes: u32,
     /// The guest may have a direct descriptor, so an invalidation must not wait.
     pub(super) is_urgent: bool,
     /// A mapped file requires a return home.

@@ -20,7 +20,8 @@ use crate::{
     },
     sys::{
         self,
-        machine::now_ms, //
+        machine::now_ms,
+        mm::GroupLimit, //
     },
     wire::life, //
 };
@@ -67,12 +68,14 @@ impl GuestSize {
 
     /// Returns whether the guest's memory fits at home.
     pub(super) fn fits_home(&self) -> bool {
-        room::fits_home(self.needed.load(Relaxed))
+        let needed = self.needed.load(Relaxed);
+        room::fits_home(needed) && room::fits_group(needed)
     }
 
     /// Takes the room for the guest's memory at home, if there is enough.
     pub(super) fn take_room(&self) -> Option<ReturnRoom> {
-        ReturnRoom::take(self.needed.load(Relaxed), self.resident.load(Relaxed))
+        let needed = self.needed.load(Relaxed);
+        ReturnRoom::take(needed, self.resident.load(Relaxed)).filter(|_| room::fits_group(needed))
     }
 }
 
@@ -113,6 +116,9 @@ pub(super) fn review(deputy: &Deputy, process: &Process) -> Result {
 /// Polls and charges the guest's resource usage, then checks the mapped files.
 pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
     deputy.state.lock().timers.polled_ms = now_ms();
+    if deputy.awaits_network() {
+        return Ok(());
+    }
     let deadline = Deadline::ms(limits::USAGE_POLL_MS);
     let usage = match deputy.pages.usage_by(deadline) {
         // A busy guest or node is not a lost one.
@@ -124,7 +130,10 @@ pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
     sys::task::set_asleep(usage.asleep != 0);
     charge(deputy, &usage);
     deputy.report(process, usage.totals);
+    // A lost stream fails the next poll.
+    let _ = deputy.update_clocks(usage.clocks_stopped != 0);
     process.set_needed(usage.needed);
+    process.set_exceeds_group(!room::fits_group(usage.needed));
     deputy.pages.size.set(&usage);
     if process.is_leader() && !deputy.is_vfork_child() {
         process.set_guest_usage(usage.resident, u32::try_from(usage.running).unwrap_or(0));
@@ -136,7 +145,11 @@ pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
 /// Accounts the guest's memory at home. Kills a process that exceeds the limit of its control
 /// group, as would happen without migration.
 pub(super) fn account_memory(deputy: &Deputy, resident: u64) {
-    if deputy.claim().show_or_oom(resident).is_err() {
+    if deputy
+        .claim()
+        .show(resident, room::remote_limit(GroupLimit::Kills))
+        .is_err()
+    {
         log::kill_current(fmt!(
             "{} MiB on node {} exceed its cgroup memory limit",
             resident >> 20,

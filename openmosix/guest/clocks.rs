@@ -1,7 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Local extrapolation of the home node's clocks, which saves a round trip per reading.
+//! Local extrapolation of the home node's clocks, which saves a round trip per reading, and its
+//! interruption while that node [sleeps](crate::cluster::sleep).
 
+use super::{
+    table,
+    Guest, //
+};
+use crate::{
+    cluster::sleep,
+    sys::{
+        clocks::{
+            self,
+            ClockOffsets, //
+        },
+        task, //
+    },
+    wire::pages::SetClocks, //
+};
 use kernel::sync::atomic::{
     Atomic,
     Relaxed, //
@@ -61,5 +77,36 @@ impl HomeSecond {
     /// Returns the cached second, unless it has expired.
     pub(super) fn get(self, now: u64) -> Option<u64> {
         (now < self.expires).then_some(self.second)
+    }
+}
+
+/// Stops the clocks of all guests whose home node sleeps.
+pub(crate) fn stop_clocks() {
+    table::each(Guest::stop_clocks_if_asleep);
+}
+
+impl Guest {
+    /// Makes the guest read its monotonic clocks at home, if that node sleeps. They stop there.
+    pub(crate) fn stop_clocks_if_asleep(&self) {
+        let is_asleep = sleep::is_asleep(sleep::epoch_of(self.origin.node));
+        if let Some(thread) = is_asleep.then(|| task::live_thread(&self.task)).flatten() {
+            clocks::stop(&thread);
+        }
+    }
+
+    /// Lets the clocks continue after home has woken. Returns false if the message is outdated, or
+    /// has overtaken the news of the wake-up.
+    pub(super) fn restart_clocks(&self, SetClocks { ahead, epoch }: SetClocks) -> bool {
+        let ahead = ClockOffsets {
+            monotonic: ahead.monotonic,
+            boottime: ahead.boottime,
+            realtime: ahead.realtime,
+        };
+        let is_current = epoch == 0 || epoch == sleep::epoch_of(self.origin.node);
+        let thread = task::live_thread(&self.task).filter(|_| is_current);
+        let is_set = thread.is_some_and(|it| clocks::restart(&it, &ahead, epoch).is_ok());
+        // Another sleep may have begun since the test.
+        self.stop_clocks_if_asleep();
+        is_set
     }
 }

@@ -149,9 +149,6 @@ impl GuestThread {
         if regs.is_compat() {
             return Ok(CallOutcome::HomeFirst);
         }
-        if let Some(outcome) = self.await_room(nr, args)? {
-            return Ok(outcome);
-        }
         if let Some(outcome) = self.apply_filters(nr, args, regs)? {
             return Ok(outcome);
         }
@@ -167,7 +164,10 @@ impl GuestThread {
         if !is_exempt && self.may_need_home_shmem(args)? {
             return Ok(CallOutcome::HomeFirst);
         }
+        let is_starved = self.guest.await_room(nr, args);
         match route {
+            Route::Home if is_starved => self.call_starved(nr, args, regs),
+            _ if is_starved => Ok(CallOutcome::Repeat),
             Route::Guest => Ok(CallOutcome::Native),
             Route::Home => self.call_home(nr, args, regs),
             Route::Both => self.both(nr, args, regs),
@@ -235,6 +235,9 @@ impl GuestThread {
             }
             Special::Restart if signal::restarts_here() => Ok(CallOutcome::Native),
             Special::Restart => self.forward(nr, args, regs).map(CallOutcome::Result),
+            Special::Clock if sys::clocks::are_stopped(&self.task) => {
+                self.forward(nr, args, regs).map(CallOutcome::Result)
+            }
             Special::Clock => Ok(CallOutcome::Native),
             Special::CpuClock => self.cpu_clock(nr, args, regs),
             Special::Second => self.second(nr, args, regs),

@@ -22,6 +22,15 @@ const MAX_UNANSWERED: u32 = 256;
 /// Milliseconds for which a call counts as waiting for memory after its last attempt.
 const WANTED_MS: u64 = 1_500;
 
+/// The memory for which a call waits.
+#[derive(Clone, Copy)]
+struct WantedMemory {
+    bytes: u64,
+    /// The times of the call's first and last attempt.
+    first_ms: u64,
+    last_ms: u64,
+}
+
 /// The state of a guest that the balancer of this node uses. Times are milliseconds since boot.
 #[derive(Default)]
 pub(super) struct Residency {
@@ -32,23 +41,37 @@ pub(super) struct Residency {
     sent_ms: Option<u64>,
     /// The number of eviction requests sent since the last request from home.
     unanswered: u32,
-    /// The bytes for which a call waits, and the time of its last attempt.
-    pub(super) wanted: Option<(u64, u64)>,
+    wanted: Option<WantedMemory>,
     /// The time until which calls do not wait for large amounts, because that has been in vain.
     pub(super) waived_until_ms: u64,
 }
 
+impl Residency {
+    fn wanted(&self, now_ms: u64) -> Option<WantedMemory> {
+        self.wanted
+            .filter(|it| now_ms.saturating_sub(it.last_ms) < WANTED_MS)
+    }
+
+    /// Records that a call lacks `bytes`. Returns the milliseconds for which it has waited.
+    pub(super) fn want(&mut self, bytes: u64, now_ms: u64) -> u64 {
+        let first_ms = self.wanted(now_ms).map_or(now_ms, |it| it.first_ms);
+        self.wanted = Some(WantedMemory {
+            bytes,
+            first_ms,
+            last_ms: now_ms,
+        });
+        now_ms.saturating_sub(first_ms)
+    }
+}
+
 impl Guest {
-    /// Returns the guest as the balancer sees it when it decides on evictions.
+    /// Returns the guest as the balancer sees it when it decides on evictions. A member of a family
+    /// counts the memory that all share, because all of them leave together.
     pub(crate) fn load(&self, now_ms: u64) -> GuestLoad {
-        let resident = match self.has_family_shmem() {
-            true => self.resident(),
-            false => self.resident().max(self.needed()),
-        };
-        let is_leaving = self.quiesced.load(Relaxed) > 0;
+        let resident = self.resident().max(self.needed());
+        let is_leaving = self.outflow.is_wanted();
         let residency = self.residency.lock();
-        let is_recent = |(_, at_ms): &(u64, u64)| now_ms.saturating_sub(*at_ms) < WANTED_MS;
-        let wanted = residency.wanted.filter(is_recent).map(|(bytes, _)| bytes);
+        let wanted = residency.wanted(now_ms).map(|it| it.bytes);
         GuestLoad {
             pid: u32::try_from(self.task.pid()).unwrap_or(0),
             settled_ms: now_ms.saturating_sub(self.since_ms),

@@ -76,6 +76,24 @@ impl GuestThread {
         }
     }
 
+    /// Handles a call that runs at home, and for whose output this node has no memory. The call may
+    /// block, so no handler must run before it.
+    pub(super) fn call_starved(
+        &self,
+        nr: u32,
+        args: &Args,
+        regs: &mut Regs<'_>,
+    ) -> Result<CallOutcome> {
+        if signal::pending() {
+            return Ok(CallOutcome::Repeat);
+        }
+        let mut buffer = LazyVec::default();
+        let mut call = OutgoingCall::new(nr, args, &mut buffer);
+        call.is_starved = true;
+        let result = self.round_trip(&call, regs, |reply, _| reply.result)?;
+        Ok(CallOutcome::Result(result))
+    }
+
     /// Runs a call at home. The request carries the argument buffers if their layout is known.
     pub(super) fn forward(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<i64> {
         self.forward_with(nr, args, regs, |reply, _| reply.result)
@@ -148,6 +166,7 @@ impl GuestThread {
             flags: CallFlag::Carried.only_if(call.data().is_some())
                 | CallFlag::WantsView.only_if(preamble.wants_view)
                 | CallFlag::WantsContent.only_if(preamble.wants_content)
+                | CallFlag::Starved.only_if(call.is_starved)
                 | CallFlag::HasSignals.only_if(self.has_signals()),
             args: call.args,
             blocked: signal::blocked(),

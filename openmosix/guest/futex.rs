@@ -72,7 +72,7 @@ impl GuestThread {
                 signal::raise_restart();
                 task::raise_resume();
             }
-            let result = self.thread.run_futex(args, self.guest.home.realtime_ahead);
+            let result = self.thread.run_futex(args);
             self.process.threads().end_requeue(&self.thread);
             if !cpu::is_restart(result) || signal::pending() {
                 let _ = self.thread.end_unfinished();

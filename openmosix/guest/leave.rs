@@ -14,10 +14,7 @@ use crate::{
         thread::ThreadImage, //
     },
     link::{
-        stream::{
-            ImageSink,
-            Stream, //
-        },
+        stream::Stream,
         Deadline,
         Wait, //
     },
@@ -26,11 +23,7 @@ use crate::{
         self,
         boost::PriorityBoost,
         cpu,
-        mm::{
-            AddressSpace,
-            PageScope, //
-        },
-        pages::Held,
+        mm::AddressSpace,
         signal,
         wait::{
             ignore_timeout,
@@ -38,22 +31,20 @@ use crate::{
         },
     },
     wire::{
+        bypass::Lend,
+        image::ImageEnd,
         life,
         prepare::{
             Abort,
             Reason, //
         },
-        Kind,
-        Message, //
+        Kind, //
     },
 };
 use core::mem::take;
 use kernel::{
     prelude::*,
-    sync::atomic::{
-        Atomic,
-        Relaxed, //
-    },
+    sync::atomic::Relaxed, //
 };
 
 /// Milliseconds for which a return after a fault is retried while home is out of memory.
@@ -61,29 +52,6 @@ const FAULT_MS: u32 = 60_000;
 
 /// Milliseconds after which an instruction that needs home is repeated if the return has failed.
 const REPEAT_MS: u32 = 500;
-
-/// The stream to home, for as long as home wants the memory.
-struct MemorySink<'a> {
-    stream: &'a Stream,
-    is_cancelled: &'a Atomic<bool>,
-}
-
-impl MemorySink<'_> {
-    fn stream(&self) -> Result<&Stream> {
-        let is_wanted = !self.is_cancelled.load(Relaxed);
-        is_wanted.then_some(self.stream).ok_or(ECANCELED)
-    }
-}
-
-impl ImageSink for MemorySink<'_> {
-    fn send_part<'a, M: Message<'a>>(&self, message: &M) -> Result {
-        self.stream()?.send_part(message)
-    }
-
-    fn send_pages(&self, addr: u64, pages: Held) -> Result {
-        self.stream()?.send_pages(addr, pages)
-    }
-}
 
 impl GuestThread {
     /// Returns home because of a fatal fault. The thread cannot continue here, so the return is
@@ -120,6 +88,7 @@ impl GuestThread {
             .send_thread(why, fault)
             .and_then(|()| self.await_verdict());
         drop(boost);
+        self.guest.outflow.end();
         self.guest.quiesced.fetch_sub(1, Relaxed);
         left
     }
@@ -182,6 +151,9 @@ impl GuestThread {
                 Kind::MemoryRequest => self
                     .send_memory(stream)
                     .or_else(|error| abort_image(stream, error))?,
+                Kind::Lend => self
+                    .lend_memory(stream, frame.read()?)
+                    .or_else(|error| abort_image(stream, error))?,
                 Kind::Commit => {
                     self.rpc.set_ended();
                     self.exit_silently();
@@ -196,25 +168,34 @@ impl GuestThread {
 
     /// Sends the memory of the process, all of whose threads have stopped or are exiting.
     fn send_memory(&self, stream: &Stream) -> Result {
+        self.await_exits()?;
+        // Home reads only this stream now, and must learn of an eviction.
+        self.guest.channels.prefer(&self.rpc);
+        let sent = AddressSpace::current().and_then(|mm| self.guest.outflow.send(stream, &mm));
+        // A checkpoint may keep the guest frozen for long after this.
+        self.guest.outflow.end();
+        sent
+    }
+
+    /// Lets the node in `lend` read that memory instead.
+    fn lend_memory(&self, stream: &Stream, lend: Lend) -> Result {
+        self.await_exits()?;
+        self.guest.outflow.lend(lend);
+        stream.send(0, &ImageEnd { pages: 0 })
+    }
+
+    fn await_exits(&self) -> Result {
         let quiesced = || self.guest.quiesced.load(Relaxed);
         self.process.threads().await_exits(&self.task, quiesced)?;
         fault_inject::hit(Point::LeaveCopy)?;
-        // Home reads only this stream now, and must learn of an eviction.
-        self.guest.channels.prefer(&self.rpc);
-        let _together = stream.connection().together();
-        let is_cancelled = &self.guest.is_cancelled;
-        is_cancelled.store(false, Relaxed);
-        let sink = MemorySink {
-            stream,
-            is_cancelled,
-        };
-        image::send_memory(&sink, &AddressSpace::current()?, PageScope::Own).map(drop)
+        self.guest.outflow.begin();
+        Ok(())
     }
 }
 
 /// Sends `Abort` in place of the rest of an image; home then lets the guest continue. Fails if the
 /// original error was a failure of the link.
-fn abort_image(stream: &Stream, error: Error) -> Result {
+pub(super) fn abort_image(stream: &Stream, error: Error) -> Result {
     let reason = if error == ENOMEM {
         Reason::Memory
     } else {

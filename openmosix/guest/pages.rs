@@ -7,6 +7,8 @@
 
 use super::{
     local,
+    outflow,
+    shares,
     table,
     Guest, //
 };
@@ -33,6 +35,7 @@ use crate::{
         Connection,
         Deadline, //
     },
+    process::clock,
     retry,
     sys::{
         self,
@@ -76,9 +79,12 @@ use kernel::{
 const IDLE_POLL_MS: u32 = 4_000;
 
 /// Accepts a stream that home has opened: the call stream of a thread, or a page stream, which is
-/// then served until it ends.
+/// then served until it ends. Another node opens one to get the memory of a guest.
 pub(crate) fn accept(connection: Arc<Connection>) -> Result {
     let (stream, first) = Stream::accept(connection, Deadline::ms(JOIN_MS))?;
+    if first.kind() == Kind::Redeem {
+        return outflow::redeem(&stream, &first);
+    }
     let home = stream.connection().peer();
     let guest = if first.kind() == Kind::EarlyJoin {
         let EarlyJoin { token } = first.read()?;
@@ -171,8 +177,13 @@ impl Receive for PageServer {
 fn serve(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
     match frame.kind() {
         Kind::UsageRequest => return report_usage(guest, memory, stream, frame),
+        Kind::ClockRequest => return clock::answer(stream, frame),
+        Kind::SetClocks => {
+            let len = guest.restart_clocks(frame.read()?).into();
+            return stream.send(frame.seq(), &pages::Done { len });
+        }
         Kind::EvictRefused => guest.refuse_eviction(machine::now_ms()),
-        Kind::CancelMemory => guest.is_cancelled.store(true, Relaxed),
+        Kind::CancelMemory => guest.outflow.end(),
         _ => return serve_memory(guest, memory, stream, frame),
     }
     stream.send(frame.seq(), &pages::Done { len: 0 })
@@ -209,7 +220,7 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
     let thread = guest.threads().task(request.id);
     let task = thread.as_deref().unwrap_or(guest.task());
     let (minor_faults, major_faults) = sys::task::faults(task);
-    sys::task::set_guest_nice(task, request.nice);
+    sys::task::set_guest_nice(task, shares::nice(guest.origin.node, request.nice));
     stream.send(
         frame.seq(),
         &Usage {
@@ -221,6 +232,7 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
             major_faults,
             running: u64::from(sys::task::running_threads(task)),
             asleep: u64::from(sys::task::awaits_futex(task)),
+            clocks_stopped: sys::clocks::are_stopped(task).into(),
             totals: guest.totals(),
         },
     )

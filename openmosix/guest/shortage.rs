@@ -4,20 +4,17 @@
 //! or has moved the guest itself. If no guest can leave, the guest continues and meets the OOM killer.
 //!
 //! A guest allocates memory by page faults, and by the few calls that fill a range. Both wait in short
-//! steps, and return to user mode in between, so the guest handles signals and recalls as usual.
+//! steps and are then repeated, so the guest handles signals and recalls as usual.
 
 use super::{
-    dispatch::CallOutcome,
     eviction::{
         HAS_PROSPECT,
         STARVED_MS, //
     },
-    thread::GuestThread,
     Guest, //
 };
 use crate::{
-    cluster,
-    room,
+    cluster, room,
     sys::{
         machine::now_ms,
         mm::{
@@ -30,7 +27,6 @@ use crate::{
         self,
         Args, //
     },
-    wire::life::Starved, //
 };
 use kernel::{
     prelude::*,
@@ -42,6 +38,9 @@ const LARGE: u64 = 1 << 20;
 
 /// Milliseconds for which a call waits before it is repeated.
 const CALL_WAIT_MS: u32 = 100;
+
+/// The maximum milliseconds for which a large call waits. It may never use its whole buffer.
+const LARGE_WAIT_MS: u64 = 60_000;
 
 /// Milliseconds for which large calls do not wait after a wait in vain. A program may offer a huge
 /// buffer to each of its reads.
@@ -70,8 +69,8 @@ impl Guest {
     /// Returns whether it should wait for an eviction.
     pub(crate) fn request_room(&self, bytes: u64) -> bool {
         let now_ms = now_ms();
-        if bytes >= LARGE {
-            self.residency.lock().wanted = Some((bytes, now_ms));
+        if bytes >= LARGE && self.residency.lock().want(bytes, now_ms) >= LARGE_WAIT_MS {
+            return false;
         }
         let load = self.load(now_ms);
         let others_matter = bytes < LARGE || load.resident <= room::guest_capacity();
@@ -81,36 +80,33 @@ impl Guest {
         let has_prospect = !load.is_stuck() || (others_matter && HAS_PROSPECT.load(Relaxed));
         has_prospect && cluster::id_self().is_some()
     }
-}
 
-impl GuestThread {
-    /// Waits for a moment if a call would allocate more memory than is left. The call is then
-    /// repeated.
-    pub(super) fn await_room(&self, nr: u32, args: &Args) -> Result<Option<CallOutcome>> {
+    /// Waits for a moment if a call would allocate more memory than is left. Returns whether it has
+    /// waited, in which case the call must be repeated.
+    pub(super) fn await_room(&self, nr: u32, args: &Args) -> bool {
         let Some(fill) = syscall::fill::filled(nr, args) else {
-            return Ok(None);
+            return false;
         };
-        let (guest, left) = (&self.guest, room::for_guest());
+        let left = room::for_guest();
         if left > fill.len {
-            return Ok(None);
+            return false;
         }
-        let is_waived = now_ms() < guest.residency.lock().waived_until_ms;
+        let is_waived = now_ms() < self.residency.lock().waived_until_ms;
         let bytes = match fill.start {
             _ if fill.len < LARGE || is_waived => 0,
             Some(start) => absent_bytes(start, fill.len).unwrap_or(fill.len),
             None => fill.len,
         };
         if left > bytes {
-            return Ok(None);
+            return false;
         }
-        if !guest.request_room(bytes) {
+        if !self.request_room(bytes) {
             if bytes >= LARGE {
-                guest.residency.lock().waived_until_ms = now_ms() + WAIVER_MS;
+                self.residency.lock().waived_until_ms = now_ms() + WAIVER_MS;
             }
-            return Ok(None);
+            return false;
         }
-        self.rpc.stream().send(0, &Starved {})?;
         room::wait(CALL_WAIT_MS, || room::for_guest() > bytes);
-        Ok(Some(CallOutcome::Repeat))
+        true
     }
 }

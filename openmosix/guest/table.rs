@@ -147,6 +147,12 @@ pub(crate) fn all() -> Result<KVec<Arc<Guest>>> {
     Ok(guests)
 }
 
+/// Calls `visit` for each guest, without allocating memory. A concurrent removal may repeat one.
+pub(super) fn each(visit: impl Fn(&Guest)) {
+    let get = |at: usize| Some(LIST.as_ref()?.entries.lock().get(at)?.guest.clone());
+    (0..count()).rev().filter_map(get).for_each(|it| visit(&it));
+}
+
 /// Waits interruptibly until no guest is present or arriving.
 pub(crate) fn await_none(deadline: Deadline) -> Result {
     let list = LIST.as_ref().ok_or(ENODEV)?;

@@ -9,11 +9,12 @@ use crate::{
         Stream, //
     },
     process::{
-        clock::ClockOffsets,
+        clock,
         thread::ThreadState, //
     },
     sys::{
         self,
+        clocks::ClockOffsets,
         task::Registrations, //
     },
     wire::{
@@ -23,7 +24,7 @@ use crate::{
             TaskRecord, //
         },
         Flags, //
-    }, //
+    },
 };
 use kernel::prelude::*;
 
@@ -94,10 +95,9 @@ impl TaskImage {
         cpus: u32,
     ) -> Result {
         let (stack_soft, stack_hard) = sys::task::stack_limit();
-        // The process may have a time namespace of its own.
-        let (monotonic, boottime) = sys::checkpoint::time_offsets();
-        self.0.monotonic_ahead = ahead.monotonic.saturating_add(monotonic);
-        self.0.boottime_ahead = ahead.boottime.saturating_add(boottime);
+        let ahead = clock::for_process(ahead);
+        self.0.monotonic_ahead = ahead.monotonic;
+        self.0.boottime_ahead = ahead.boottime;
         self.0.realtime_ahead = ahead.realtime;
         self.0.stack_soft = stack_soft;
         self.0.stack_hard = stack_hard;
@@ -110,11 +110,11 @@ impl TaskImage {
     /// Installs the clocks and the stack limit of the current guest, before it has an address
     /// space.
     pub(crate) fn install_clocks(&self) -> Result {
-        sys::guest::set_clocks(
-            self.0.monotonic_ahead,
-            self.0.boottime_ahead,
-            self.0.realtime_ahead,
-        )?;
+        sys::clocks::set(&ClockOffsets {
+            monotonic: self.0.monotonic_ahead,
+            boottime: self.0.boottime_ahead,
+            realtime: self.0.realtime_ahead,
+        })?;
         sys::task::set_stack_limit(self.0.stack_soft, self.0.stack_hard);
         Ok(())
     }
@@ -130,11 +130,6 @@ impl TaskImage {
     /// Sets the name of the current task.
     pub(crate) fn install_name(&self) {
         sys::task::set_comm(&self.0.comm);
-    }
-
-    /// Returns the nanoseconds by which home's real-time clock is ahead of this node's.
-    pub(crate) fn realtime_ahead(&self) -> i64 {
-        self.0.realtime_ahead
     }
 
     /// Returns the number of CPUs that the program may know of.

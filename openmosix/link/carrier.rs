@@ -9,10 +9,13 @@
 //!
 //! An end is no accident: the side that ends a connection closes it, and TCP says so.
 //!
+//! While the home node [sleeps](super::dormancy), the next socket may take any time.
+//!
 //! The same way a connection that lives long gets new keys.
 
 use super::{
     directory::Directory,
+    dormancy::ProcessHome,
     handshake::Proved,
     resume,
     sent_frames::{
@@ -97,6 +100,8 @@ struct CarrierState {
     resends: bool,
     /// How long another socket is waited for.
     until: Deadline,
+    /// The time until which silence is no loss, because a node sleeps or has only just woken.
+    patience: Deadline,
     frames: SentFrames,
     /// Since when the present keys are in use.
     keyed: Instant<Monotonic>,
@@ -119,6 +124,10 @@ pub(super) struct Carrier {
     token: Option<[u8; KEY]>,
     /// This node has opened the connection, and opens the next.
     calls: bool,
+    /// The connection belongs to a process, whose home is the node that has opened it.
+    is_of_process: bool,
+    /// That node sleeps, or has not reached the cluster since.
+    is_dormant: Atomic<bool>,
     /// The number of the socket, which is another one once the other side was told what has come over it.
     turn: Atomic<u32>,
     has_ended: Atomic<bool>,
@@ -149,6 +158,7 @@ impl Carrier {
             is_stale: false,
             resends: false,
             until: Deadline::NEVER,
+            patience: Deadline::ms(0),
             frames: SentFrames::new(),
             keyed: Instant::now(),
             watcher: None,
@@ -160,6 +170,8 @@ impl Carrier {
                 life: proved.life,
                 token: proved.token,
                 calls,
+                is_of_process: matches!(proved.purpose, Purpose::Process | Purpose::Pages),
+                is_dormant: Atomic::new(false),
                 turn: Atomic::new(0),
                 has_ended: Atomic::new(false),
                 resume_requests: Atomic::new(0),
@@ -401,11 +413,11 @@ impl Carrier {
                 CarrierPhase::Open if self.turn.load(Relaxed) != turn => return true,
                 CarrierPhase::Open => {}
             }
-            let Some(left_ms) = self.has_broken(&state.socket) else {
+            let Some(until) = self.has_broken(&state) else {
                 return false;
             };
             state.phase = CarrierPhase::Broken;
-            state.until = Deadline::ms(left_ms);
+            state.until = until;
             state.socket.clone()
         };
         // Tasks that wait on it have to look for the next.
@@ -415,11 +427,52 @@ impl Carrier {
     }
 
     /// Whether a socket has ended by accident, and not because the other side wanted it or has been silent for too long: the
-    /// milliseconds that are left to go on.
-    fn has_broken(&self, socket: &Socket) -> Option<u32> {
-        let left_ms = silence::timeout_ms().saturating_sub(socket.silence_ms());
+    /// time that is left to go on.
+    fn has_broken(&self, state: &CarrierState) -> Option<Deadline> {
+        let socket = &state.socket;
         let is_broken = self.token.is_some() && !socket.is_connected() && !socket.was_closed();
-        (is_broken && left_ms > 0).then_some(left_ms)
+        let left_ms = || silence::timeout_ms().saturating_sub(socket.silence_ms());
+        let until = is_broken.then(|| Deadline::ms(left_ms()).max(state.patience));
+        until.filter(|until| !until.is_over())
+    }
+
+    /// Returns the home node of the process to which the connection belongs, if there is one.
+    pub(super) fn home(&self) -> Option<ProcessHome> {
+        let side = match self.calls {
+            true => ProcessHome::ThisNode,
+            false => ProcessHome::Peer(self.peer),
+        };
+        self.is_of_process.then_some(side)
+    }
+
+    /// Lets the connection outlast any silence, or gives it the usual time again from now on.
+    pub(super) fn set_dormant(&self, is_dormant: bool) {
+        let mut state = self.state.lock();
+        if self.is_dormant.xchg(is_dormant, Relaxed) == is_dormant {
+            return;
+        }
+        state.patience = match is_dormant {
+            true => Deadline::NEVER,
+            false => Deadline::ms(silence::timeout_ms()),
+        };
+        if state.phase == CarrierPhase::Broken {
+            state.until = state.patience;
+        }
+    }
+
+    /// Returns whether [`Self::set_dormant`] is in effect.
+    pub(super) fn is_dormant(&self) -> bool {
+        self.is_dormant.load(Relaxed)
+    }
+
+    /// Ends the connection if its next socket is overdue. No task need be waiting for that one.
+    pub(super) fn expire(&self) {
+        let state = self.state.lock();
+        let is_overdue = state.phase == CarrierPhase::Broken && state.until.is_over();
+        drop(state);
+        if is_overdue {
+            self.cut();
+        }
     }
 
     /// Gives up the socket unless its local and remote address are `usable`. A resumable connection
@@ -442,7 +495,7 @@ impl Carrier {
                 return;
             }
             state.phase = CarrierPhase::Broken;
-            state.until = Deadline::ms(silence::timeout_ms());
+            state.until = Deadline::ms(silence::timeout_ms()).max(state.patience);
         }
         socket.abort();
         self.call_again();
@@ -458,9 +511,7 @@ impl Carrier {
     pub(super) fn is_open(&self) -> bool {
         let state = self.state.lock();
         match state.phase {
-            CarrierPhase::Open => {
-                state.socket.is_connected() || self.has_broken(&state.socket).is_some()
-            }
+            CarrierPhase::Open => state.socket.is_connected() || self.has_broken(&state).is_some(),
             CarrierPhase::Broken => true,
             CarrierPhase::Ended => false,
         }
@@ -496,14 +547,16 @@ impl Carrier {
             let was = core::mem::replace(&mut state.phase, CarrierPhase::Ended);
             // The other side waits for another socket: it has to hear that there is none.
             let broken = match was {
-                CarrierPhase::Open => self.has_broken(&state.socket),
+                CarrierPhase::Open => self.has_broken(&state),
                 _ => None,
             };
             match broken {
-                Some(left_ms) => state.until = Deadline::ms(left_ms),
+                Some(until) => state.until = until,
                 None if was == CarrierPhase::Open => state.until = Deadline::ms(0),
                 None => {}
             }
+            // A dormant connection that has ended would never learn of the wake-up.
+            state.until = state.until.min(Deadline::ms(silence::timeout_ms()));
             (state.socket.clone(), broken.is_some(), state.resends)
         };
         self.has_ended.store(true, Relaxed);
@@ -543,7 +596,7 @@ impl Carrier {
                 CarrierPhase::Ended if !self.calls => return None,
                 CarrierPhase::Open => {
                     state.phase = CarrierPhase::Broken;
-                    state.until = Deadline::ms(silence::timeout_ms());
+                    state.until = Deadline::ms(silence::timeout_ms()).max(state.patience);
                 }
                 CarrierPhase::Broken | CarrierPhase::Ended => {}
             }

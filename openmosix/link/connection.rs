@@ -415,7 +415,7 @@ impl Connection {
             return Err(EINTR);
         }
         let mut incoming = self.receiving.enter(wait, deadline)?;
-        // Only a guest waits freezably, and no other task receives on its call stream.
+        // Only guests and deputies wait freezably, and no other task receives on a call stream.
         let frame = self.recv_locked(&mut incoming, wait.under_lock(), deadline, buf, place);
         self.carrier.set_read_ahead(!incoming.ahead.is_empty());
         frame
@@ -535,6 +535,12 @@ impl Connection {
     /// Whether neither end has closed it, as far as is known.
     pub(crate) fn is_open(&self) -> bool {
         self.carrier.is_open()
+    }
+
+    /// Returns whether the connection outlasts any silence, because its home node sleeps or has not
+    /// reached the cluster since.
+    pub(crate) fn is_dormant(&self) -> bool {
+        self.carrier.is_dormant()
     }
 
     /// Whether its keys have been in use for long: a day, or 100 GB.

@@ -42,6 +42,9 @@ pub(crate) trait Directory: Sync {
     /// Returns where `node` takes connections: the first place of all, or a later one.
     fn address(&self, node: NodeId, number: usize) -> Option<Address>;
 
+    /// Returns whether there is a control connection to `node`.
+    fn is_up(&self, node: NodeId) -> bool;
+
     /// Whether a known node has this address.
     fn is_known(&self, ip: Ip) -> bool;
 

@@ -12,7 +12,13 @@ use kernel::{
     },
 };
 
-use super::carrier::Carrier;
+use super::{
+    carrier::Carrier,
+    dormancy::{
+        self,
+        ProcessHome, //
+    },
+};
 use crate::{
     sys::address::is_local,
     wire::{
@@ -59,6 +65,7 @@ pub(super) fn add(new: Arc<Carrier>) -> Result {
             other.cut();
         }
     }
+    new.set_dormant(new.home().is_some_and(dormancy::is_dormant));
     Ok(connections.push(new, GFP_KERNEL)?)
 }
 
@@ -96,13 +103,23 @@ pub(super) fn reroute(node: NodeId, life: u32, ends: (Ip, Ip)) {
 }
 
 /// Reroutes the connections whose local address has been removed. A node with several addresses
-/// can lose one that its control connections do not use.
-pub(crate) fn reroute_stranded() {
+/// can lose one that its control connections do not use. Ends those that have not been resumed in time.
+pub(crate) fn review() {
     let Some(registry) = REGISTRY.as_ref() else {
         return;
     };
     for carrier in registry.connections.lock().iter() {
         carrier.reroute(|(here, _)| is_local(here));
+        carrier.expire();
+    }
+}
+
+/// Calls `visit` for each connection of the processes of `home`.
+pub(super) fn each_of(home: ProcessHome, visit: impl FnMut(&Arc<Carrier>)) {
+    if let Some(registry) = REGISTRY.as_ref() {
+        let connections = registry.connections.lock();
+        let is_of_home = |it: &&Arc<Carrier>| it.home() == Some(home);
+        connections.iter().filter(is_of_home).for_each(visit);
     }
 }
 

@@ -82,6 +82,10 @@ fn call_until_answered(carrier: &Arc<Carrier>) {
 /// One attempt. `ENOENT`: there is no such connection any more.
 fn call(carrier: &Arc<Carrier>) -> Result {
     let token = *carrier.token().ok_or(ENOENT)?;
+    // After a sleep the network may be missing for hours. The control connection finds the peer.
+    if carrier.is_dormant() && !carrier.directory.is_up(carrier.peer()) {
+        return Err(EHOSTUNREACH);
+    }
     let deadline = Deadline::ms(ATTEMPT_MS);
     // A failed handshake says nothing about the peer, whose address another machine may have now.
     let (socket, proved) =

@@ -6,6 +6,7 @@
 //! its address space, and creates the other threads. All wait in the kernel until home sends
 //! `Resume`.
 
+mod collect;
 pub(crate) mod leader;
 pub(crate) mod thread;
 

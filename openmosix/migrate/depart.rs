@@ -122,7 +122,7 @@ impl Transfer {
         let (_, stream) = own
             .and_then(|at| self.streams.remove(at).ok())
             .ok_or(ESRCH)?;
-        let mirror = GuestMirror::new(self.limits, target.clocks.realtime_offset_ns)?;
+        let mirror = GuestMirror::new(self.limits, target.clocks.base)?;
         let thread = state.thread().clone();
         let memory = DeputyMemory {
             pages,

@@ -109,7 +109,7 @@ pub(super) fn run(
     }
     let end = match place {
         NewPlace::Unchanged => {
-            die_if_too_large(state.process(), &stopped);
+            die_if_too_large(state.process(), &stopped)?;
             return resume_guest(state.process(), deputy, &stopped).map(|()| None);
         }
         // The guest cannot continue on its stale copy of the memory.
@@ -128,9 +128,10 @@ pub(super) fn run(
     Ok(Some(end))
 }
 
-/// Carries out a fatal signal whose core dump needs a return, if the process cannot return.
+/// Carries out a fatal signal whose core dump needs a return, if the process cannot return. The
+/// guest must not continue then.
 #[inline(never)]
-fn die_if_too_large(process: &Process, stopped: &QuiescedThread) {
+fn die_if_too_large(process: &Process, stopped: &QuiescedThread) -> Result {
     let too_large = process.too_large_for_home();
     if let Some(bytes) = too_large.filter(|_| stopped.die_without_core()) {
         let cause = fmt!(
@@ -138,7 +139,9 @@ fn die_if_too_large(process: &Process, stopped: &QuiescedThread) {
             bytes >> 20
         );
         log::kill_current(cause);
+        return Err(EINTR);
     }
+    Ok(())
 }
 
 /// Lets the guest continue as if it had never been stopped.

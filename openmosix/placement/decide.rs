@@ -222,7 +222,8 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
         }
         // A stopped process has not heard of its eviction.
         let is_stuck = looked.snapshot.stays && candidate.decision.why == Why::Nowhere;
-        if sent.is_none() && (is_stuck || looked.snapshot.pushed.is_some()) {
+        let is_refused = sent.is_none() && candidate.decision.why != Why::Later;
+        if is_refused && (is_stuck || looked.snapshot.pushed.is_some()) {
             refuse_eviction(&looked.state);
             looked.evicted.iter().for_each(|it| refuse_eviction(it));
         }

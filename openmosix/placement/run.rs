@@ -110,6 +110,7 @@ impl WorkItem<DECIDE> for Loop {
         // Without memory nothing moves in this period.
         let _ = decide::decide_all();
         let _ = guest::binding::review();
+        let _ = guest::shares::review();
     }
 }
 
@@ -120,12 +121,14 @@ fn tick(now_ms: u64) {
     let quota = room::guest_quota();
     cluster::with(|balancer| balancer.own.quota = quota);
     if cfg!(CONFIG_OPENMOSIX_BALANCE) {
+        cluster::gossip::rotate_address();
         let hosts = deputy::table::nodes().unwrap_or_default();
         cluster::gossip::tick(now_ms, &hosts);
     }
     evict::evict();
     link::pool::prune();
-    link::reroute_stranded();
+    link::review();
+    link::dormancy::enforce_limit(cluster::settings().max_sleep_s);
     if cluster::settings().bring {
         deputy::table::recall_if(|_| true);
     }

@@ -14,15 +14,18 @@ use crate::{
         Frame,
         Stream, //
     },
-    sys,
+    sys::{
+        self,
+        clocks::ClockOffsets, //
+    },
     wire::{
         id::NodeId,
         prepare::{
             Clock,
             ClockRequest,
             Ready, //
-        }, //
-    }, //
+        },
+    },
 };
 use kernel::{
     new_mutex,
@@ -37,17 +40,6 @@ use kernel::{
     }, //
 };
 
-/// The nanoseconds by which this node's clocks are ahead of the peer's.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct ClockOffsets {
-    /// `CLOCK_MONOTONIC`.
-    pub(crate) monotonic: i64,
-    /// `CLOCK_BOOTTIME`.
-    pub(crate) boottime: i64,
-    /// `CLOCK_REALTIME`.
-    pub(crate) realtime: i64,
-}
-
 /// A measurement of one node's clocks.
 #[derive(Clone, Copy)]
 pub(crate) struct Measurement {
@@ -60,8 +52,36 @@ pub(crate) struct Measurement {
     /// The shortest round trip in nanoseconds.
     round_trip_ns: i64,
     pub(crate) ahead: ClockOffsets,
-    /// [`sys::task::realtime_offset_ns`] at the time of the measurement.
-    pub(crate) realtime_offset_ns: i64,
+    pub(crate) base: ClockBase,
+}
+
+/// The offsets between this node's own clocks, which a measurement presupposes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ClockBase {
+    /// See [`sys::clocks::boot_time_ns`].
+    pub(crate) boot_time_ns: i64,
+    /// See [`sys::clocks::slept_ns`].
+    pub(crate) slept_ns: i64,
+}
+
+impl ClockBase {
+    /// Returns the current offsets.
+    pub(crate) fn now() -> Self {
+        Self {
+            boot_time_ns: sys::clocks::boot_time_ns(),
+            slept_ns: sys::clocks::slept_ns(),
+        }
+    }
+}
+
+/// Adds the offsets of the current process's time namespace to those of this node.
+pub(crate) fn for_process(ahead: ClockOffsets) -> ClockOffsets {
+    let (monotonic, boottime) = sys::checkpoint::time_offsets();
+    ClockOffsets {
+        monotonic: ahead.monotonic.saturating_add(monotonic),
+        boottime: ahead.boottime.saturating_add(boottime),
+        ..ahead
+    }
 }
 
 impl Measurement {
@@ -134,9 +154,7 @@ pub(super) fn of(stream: &Stream) -> Result<Measurement> {
     };
     // The clock may have been set since the measurement.
     let is_valid = |cached: &Measurement| {
-        cached.life == life
-            && cached.is_recent()
-            && cached.realtime_offset_ns == sys::task::realtime_offset_ns()
+        cached.life == life && cached.is_recent() && cached.base == ClockBase::now()
     };
     if let Some(cached) = cached.filter(is_valid) {
         return Ok(Measurement {
@@ -145,12 +163,15 @@ pub(super) fn of(stream: &Stream) -> Result<Measurement> {
         });
     }
     let since = Instant::now();
-    let realtime_offset_ns = sys::task::realtime_offset_ns();
+    let base = ClockBase::now();
     // Accept a round trip that is close to the previous best.
-    let (round_trip_ns, ahead) = measure(
-        stream,
-        cached.map_or(0, |cached| cached.round_trip_ns / 4 * 5),
-    )?;
+    let enough = cached.map_or(0, |cached| cached.round_trip_ns / 4 * 5);
+    let ask = |seq| {
+        stream
+            .request(seq, &ClockRequest {}, SAMPLE_TIMEOUT_MS)?
+            .read()
+    };
+    let (round_trip_ns, ahead) = measure(ask, enough)?;
     let measurement = Measurement {
         node,
         life,
@@ -158,7 +179,7 @@ pub(super) fn of(stream: &Stream) -> Result<Measurement> {
         is_reused: false,
         round_trip_ns,
         ahead,
-        realtime_offset_ns,
+        base,
     };
     let mut latest = list.lock();
     latest.retain(|cached| cached.node != node);
@@ -175,15 +196,16 @@ pub(crate) const MAX_SAMPLES: u64 = 8;
 /// The timeout for a sample in milliseconds.
 const SAMPLE_TIMEOUT_MS: u32 = 10_000;
 
-/// Samples the peer's clocks until a round trip takes at most `enough` nanoseconds. Returns the
+/// Samples the peer's clocks with `ask` until a round trip takes at most `enough` nanoseconds. Returns the
 /// shortest round trip and its offsets.
-fn measure(stream: &Stream, enough: i64) -> Result<(i64, ClockOffsets)> {
+pub(crate) fn measure(
+    ask: impl Fn(u64) -> Result<Clock>,
+    enough: i64,
+) -> Result<(i64, ClockOffsets)> {
     let mut best = (i64::MAX, ClockOffsets::default());
     for seq in 1..=MAX_SAMPLES {
         let asked = sys::task::clocks();
-        let clock = stream
-            .request(seq, &ClockRequest {}, SAMPLE_TIMEOUT_MS)?
-            .read()?;
+        let clock = ask(seq)?;
         let now = sys::task::clocks();
         let round_trip_ns = now.monotonic.wrapping_sub(asked.monotonic);
         let between = |before: i64, after: i64| before.wrapping_add(after.wrapping_sub(before) / 2);

@@ -36,7 +36,7 @@ impl Process {
         own()
             .check(needs.required(own()), target)
             .map_err(|conflict| MigrationError::Refused(conflict.into()))?;
-        needs.tell(own(), target.shows());
+        needs.tell(own(), target.shows_to(own()));
         Ok(())
     }
 

@@ -304,13 +304,12 @@ impl ThreadState {
         }
     }
 
-    /// Like [`Self::run_call`], for `futex()` on the guest's node, whose real-time clock is
-    /// `realtime_ahead` nanoseconds behind home's.
-    pub(crate) fn run_futex(&self, args: &Args, realtime_ahead: i64) -> i64 {
+    /// Runs `futex()` in a guest.
+    pub(crate) fn run_futex(&self, args: &Args) -> i64 {
         let nr = nr!(futex);
         let before = self.take_unfinished(nr, args).begin();
         let begin = before.unwrap_or_else(WaitStart::now);
-        let result = cpu::futex(args, realtime_ahead, before.map_or(0, nanoseconds_since));
+        let result = cpu::futex(args, before.map_or(0, nanoseconds_since));
         if result != RESTART_BLOCK {
             return result;
         }

@@ -43,6 +43,11 @@ use crate::{
         machine, //
     },
     wire::{
+        bypass::{
+            Collect,
+            CollectState,
+            Collected, //
+        },
         id::NodeId,
         image::{
             Installed,
@@ -55,7 +60,7 @@ use crate::{
         pages::Done,
         prepare,
         Kind, //
-    }, //
+    },
 };
 use kernel::{
     prelude::*,
@@ -194,6 +199,30 @@ impl Target {
             }
         }
         Ok(streams)
+    }
+
+    /// Has the target get the pages from another node. Returns their number, or `None` if it cannot
+    /// reach that node.
+    pub(crate) fn collect(&self, collect: &Collect) -> Result<Option<u64>, MigrationError> {
+        self.stream.send(0, collect)?;
+        let (mut pages, mut stalls) = (0, Deadline::ms(limits::IMAGE_STALLS_MS));
+        while !stalls.is_over() {
+            let deadline = Deadline::ms(limits::IMAGE_PART_MS);
+            let frame = self.stream.recv(Wait::Killable, deadline)?;
+            if frame.kind() != Kind::Collected {
+                return Err(refusal(&frame));
+            }
+            let collected: Collected = frame.read()?;
+            match collected.state.variant().ok_or(EPROTO)? {
+                CollectState::Complete => return Ok(Some(collected.pages)),
+                CollectState::Unreachable => return Ok(None),
+                CollectState::Running if collected.pages > pages => {
+                    (pages, stalls) = (collected.pages, Deadline::ms(limits::IMAGE_STALLS_MS));
+                }
+                CollectState::Running => {}
+            }
+        }
+        Err(ETIMEDOUT.into())
     }
 
     /// Ends step 2 and takes step 3: waits until the target has installed the image of `process`,

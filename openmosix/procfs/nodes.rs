@@ -6,7 +6,8 @@ use crate::{
     balance::isa::Isa,
     cluster::{
         self,
-        node_info::NodeInfo, //
+        node_info::NodeInfo,
+        sleep, //
     },
     sys::proc::{
         Dir,
@@ -14,7 +15,7 @@ use crate::{
         ProcFile,
         Show, //
     },
-    wire::id::NodeId,
+    wire::id::NodeId, //
 };
 use kernel::{
     prelude::*,
@@ -58,7 +59,15 @@ const FACTS: &[ProcFile<NodeId>] = &[
         c"speed",
         Show::Number(|node| Ok(info(node)?.speed().into())),
     ),
+    ProcFile::new(
+        c"asleep",
+        Show::Number(|node| Ok(sleep::is_asleep(sleep::epoch_of(*node)).into())),
+    ),
     ProcFile::new(c"CPUs", Show::Number(|node| Ok(info(node)?.cpus().into()))),
+    ProcFile::new(
+        c"cores",
+        Show::Number(|node| Ok(info(node)?.cores().into())),
+    ),
     ProcFile::new(c"mem", Show::Number(|node| Ok(info(node)?.free()))),
     ProcFile::new(c"rmem", Show::Number(|node| Ok(info(node)?.raw))),
     ProcFile::new(c"tmem", Show::Number(|node| Ok(info(node)?.total()))),
@@ -117,6 +126,7 @@ pub(super) fn show_isa(isa: &Isa, to: &SeqFile) -> Result {
     }
     seq_print!(to, "avx512_offset: {}\n", isa.avx512_offset);
     seq_print!(to, "pkru_offset: {}\n", isa.pkru_offset);
+    seq_print!(to, "filters: {}\n", u8::from(isa.filters));
     Ok(())
 }
 

@@ -14,9 +14,11 @@ use crate::{
             CacheMode, //
         },
         settings::{
+            self,
             BalancePolicy,
             Settings, //
         },
+        sleep,
         speed, //
     },
     deputy, guest,
@@ -53,11 +55,20 @@ macro_rules! settings_files {
             // Whether processes with privileges move by themselves.
             ProcFile::new(c"root", Show::Number(|_| Ok(cluster::settings().root.into())))
                 .writable(set_root),
+            // Whether jobs prefer other nodes.
+            ProcFile::new(c"offload", Show::Number(|_| Ok(cluster::settings().offload.into())))
+                .writable(set_offload),
+            // Whether the limits of control groups ignore the use of other nodes.
+            ProcFile::new(c"exemptremote", Show::Number(|_| Ok(settings::exempts_remote().into())))
+                .writable(|_, text| switch(text).map(settings::set_exempts_remote)),
             // Whether connections are made without encryption to nodes that want that, too.
             ProcFile::new(c"plain", Show::Number(|_| Ok(link::is_plain().into())))
                 .writable(set_plain),
             // Whether path lookups are cached.
             ProcFile::new(c"cache", Show::Text(show_cache)).writable(set_cache),
+            // Whether this node has announced its sleep.
+            ProcFile::new(c"sleep", Show::Number(|_| Ok(sleep::is_asleep(sleep::epoch()).into())))
+                .writable(|_, text| sleep::announce(switch(text)?)),
             // How many guests there are; writing 1 has all of them leave and waits for that.
             ProcFile::new(c"expel", Show::Number(|_| Ok(guest::table::count() as u64)))
                 .writable(expel),
@@ -93,6 +104,7 @@ settings_files! {
         c"cpulimit" = Number::CpuLimit;
         c"climitmode" = Number::CpuMode;
         c"maxguests" = Number::MaxGuests;
+        c"maxsleep" = Number::MaxSleep;
     }
 }
 
@@ -136,6 +148,14 @@ fn set_root(_: &(), text: &[u8]) -> Result {
     })
 }
 
+fn set_offload(_: &(), text: &[u8]) -> Result {
+    let on = switch(text)?;
+    cluster::set(|settings| {
+        settings.offload = on;
+        Ok(())
+    })
+}
+
 fn set_plain(_: &(), text: &[u8]) -> Result {
     link::set_plain(switch(text)?);
     Ok(())
@@ -162,6 +182,8 @@ enum Number {
     CpuMode,
     /// The most guests; 0 leaves it to the kernel.
     MaxGuests,
+    /// Seconds for which guests wait for a sleeping home node; 0 is no limit.
+    MaxSleep,
 }
 
 impl Number {
@@ -183,6 +205,7 @@ impl Number {
             Number::CpuLimit => limits.cpu = number,
             Number::CpuMode => limits.cpu_scope = scope(number)?,
             Number::MaxGuests => limits.guests = u16::try_from(number).map_err(|_| EINVAL)?,
+            Number::MaxSleep => settings.max_sleep_s = number,
         }
         Ok(())
     }
@@ -199,6 +222,7 @@ impl Number {
             Number::CpuLimit => limits.cpu,
             Number::CpuMode => limits.cpu_scope.number().into(),
             Number::MaxGuests => limits.guests.into(),
+            Number::MaxSleep => settings.max_sleep_s,
         }
     }
 }

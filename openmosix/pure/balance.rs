@@ -18,6 +18,7 @@ pub mod choice;
 pub mod cost;
 pub mod decision;
 pub mod delay;
+pub mod fair;
 mod forced;
 pub mod gain;
 pub mod gossip;

@@ -114,7 +114,7 @@ pub fn is_forwarded(nr: u64, args: &Args) -> bool {
         }
         Route::Special(special) => !matches!(
             special,
-            Special::SigReturn | Special::SetTidAddress | Special::Clock | Special::Second
+            Special::SigReturn | Special::SetTidAddress | Special::Second
         ),
     }
 }

@@ -24,6 +24,7 @@
 //! Everything in this module uses `core` only and does not allocate: decoded messages borrow from the
 //! frame they came in, and encoders append to a [`Put`].
 
+pub mod bypass;
 pub mod call;
 pub mod changes;
 pub mod checkpoint;

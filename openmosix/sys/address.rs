@@ -29,6 +29,14 @@ pub(crate) fn is_local(ip: Ip) -> bool {
     unsafe { bindings::openmosix_is_local_address(bytes.as_ptr()) }
 }
 
+/// Returns a random one of this machine's global addresses, or zeros. Does not sleep.
+pub(crate) fn any_local() -> [u8; 16] {
+    let mut bytes = [0; 16];
+    // SAFETY: `bytes` has the 16 bytes that the function writes.
+    unsafe { bindings::openmosix_any_address(bytes.as_mut_ptr()) };
+    bytes
+}
+
 /// An address for C.
 pub(super) type RawAddress = bindings::__kernel_sockaddr_storage;
 

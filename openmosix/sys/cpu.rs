@@ -147,11 +147,11 @@ pub(crate) fn call(nr: u32, args: &[u64; 6]) -> i64 {
     unsafe { bindings::openmosix_call_native(nr, args.as_ptr()) as i64 }
 }
 
-/// Runs `futex()` in the current guest and returns its raw result. Home's real-time clock is
-/// `realtime_ahead` nanoseconds ahead, and `waited` nanoseconds of a relative timeout have passed.
-pub(crate) fn futex(args: &[u64; 6], realtime_ahead: i64, waited: u64) -> i64 {
+/// Runs `futex()` in a guest, whose timeouts refer to the clocks of its home node. `waited`
+/// nanoseconds of a relative timeout have passed.
+pub(crate) fn futex(args: &[u64; 6], waited: u64) -> i64 {
     // SAFETY: There are six arguments, which are checked like those from user space.
-    unsafe { bindings::openmosix_futex(args.as_ptr(), realtime_ahead, waited) as i64 }
+    unsafe { bindings::openmosix_futex(args.as_ptr(), waited) as i64 }
 }
 
 /// The execution position of a program.

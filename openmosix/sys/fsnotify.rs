@@ -86,6 +86,12 @@ impl FileWatch {
         unsafe { bindings::openmosix_watch_take(self.0.as_ptr()) }
     }
 
+    /// Returns the number of times that [`FileWatch::take`] has found events.
+    pub(crate) fn takes(&self) -> u32 {
+        // SAFETY: By the type invariant.
+        unsafe { bindings::openmosix_watch_takes(self.0.as_ptr()) }
+    }
+
     /// Returns the next affected mapping that ends above `from`.
     pub(crate) fn next(&self, mm: &AddressSpace, from: u64) -> Option<Area> {
         let mut area = Area::default();

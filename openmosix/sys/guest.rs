@@ -275,13 +275,6 @@ pub(crate) fn sandbox() -> Result {
     to_result(unsafe { bindings::openmosix_sandbox() })
 }
 
-/// Sets the clock offsets of the current task: the home node's clocks minus this node's, in
-/// nanoseconds.
-pub(crate) fn set_clocks(monotonic: i64, boottime: i64, realtime: i64) -> Result {
-    // SAFETY: Acts on `current`.
-    to_result(unsafe { bindings::openmosix_set_clocks(monotonic, boottime, realtime) })
-}
-
 /// Maps this kernel's vDSO at the address that the vDSO has on the home node.
 pub(crate) fn map_vdso(addr: u64) -> Result {
     // SAFETY: Acts on `current`, which has an address space.

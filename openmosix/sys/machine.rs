@@ -23,6 +23,19 @@ pub(crate) fn cpus() -> u16 {
     u16::try_from(cpus).unwrap_or(u16::MAX)
 }
 
+/// Returns the number of online cores, without efficiency cores.
+pub(crate) fn cores() -> u16 {
+    // SAFETY: Always safe to call.
+    let cores = unsafe { bindings::openmosix_fast_cores() };
+    u16::try_from(cores).unwrap_or(u16::MAX)
+}
+
+/// Returns whether the processor can make `CPUID` fault.
+pub(crate) fn can_trap_cpuid() -> bool {
+    // SAFETY: Always safe to call.
+    unsafe { bindings::openmosix_can_trap_cpuid() }
+}
+
 /// Tasks of users that run or wait for a processor, guests among them.
 pub(crate) fn running() -> u32 {
     // SAFETY: Always safe to call.

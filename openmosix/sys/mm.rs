@@ -513,6 +513,18 @@ pub(crate) struct Claim {
     group: AtomicPtr<bindings::mem_cgroup>,
 }
 
+/// The effect of a control group's limit on memory that is on another node.
+#[derive(Clone, Copy)]
+#[repr(u32)]
+pub(crate) enum GroupLimit {
+    /// A charge that exceeds the limit fails.
+    Fails = bindings::openmosix_limit_OPENMOSIX_LIMIT_FAILS,
+    /// Such a charge is also an OOM event of the group, with the caller as victim.
+    Kills = bindings::openmosix_limit_OPENMOSIX_LIMIT_KILLS,
+    /// The group is not charged, unless it has been since the process left.
+    Exempt = bindings::openmosix_limit_OPENMOSIX_LIMIT_EXEMPT,
+}
+
 impl Claim {
     /// Accounts `bytes` of remote memory to the address space, visible to the process itself too.
     /// Only the process's own task may call this method.
@@ -520,22 +532,13 @@ impl Claim {
     /// # Errors
     ///
     /// `ENOMEM` if the cgroup limit would be exceeded.
-    pub(crate) fn show(&self, bytes: u64) -> Result {
-        self.account(bytes, false)
-    }
-
-    /// Like [`Self::show`], but an error is an OOM event of the cgroup, with the caller as victim.
-    pub(crate) fn show_or_oom(&self, bytes: u64) -> Result {
-        self.account(bytes, true)
-    }
-
-    fn account(&self, bytes: u64, may_oom: bool) -> Result {
-        let shown = self.shown.load(Ordering::Relaxed);
+    pub(crate) fn show(&self, bytes: u64, limit: GroupLimit) -> Result {
+        let (mm, shown) = (self.mm.0.as_ptr(), self.shown.load(Ordering::Relaxed));
         let mut group = self.group.load(Ordering::Relaxed);
         // SAFETY: By the type invariant of `AddressSpace`; `group` is null or was set by an earlier
         // call.
         let now = unsafe {
-            bindings::openmosix_show_resident(self.mm.0.as_ptr(), &mut group, shown, bytes, may_oom)
+            bindings::openmosix_show_resident(mm, &mut group, shown, bytes, limit as u32)
         };
         self.group.store(group, Ordering::Relaxed);
         if now < 0 {
@@ -553,7 +556,7 @@ impl Claim {
     /// Removes the accounting of remote memory.
     pub(crate) fn hide(&self) {
         // Uncharging cannot fail.
-        let _ = self.show(0);
+        let _ = self.show(0, GroupLimit::Fails);
     }
 
     /// Clears the mark, if set.

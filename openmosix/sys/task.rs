@@ -470,7 +470,7 @@ pub(crate) fn clocks() -> Clocks {
 }
 
 /// Returns `CLOCK_REALTIME` minus `CLOCK_MONOTONIC` in nanoseconds. The offset changes only when
-/// the time is set; frequency adjustments affect both clocks equally.
+/// the time is set or the node sleeps; frequency adjustments affect both clocks equally.
 pub(crate) fn realtime_offset_ns() -> i64 {
     // SAFETY: This may be called anywhere.
     unsafe { bindings::ktime_mono_to_any(0, bindings::tk_offsets_TK_OFFS_REAL) }

@@ -112,6 +112,18 @@ impl Deadline {
         }
     }
 
+    /// Returns the later of two deadlines.
+    pub(crate) fn max(self, other: Self) -> Self {
+        let later = |(a, b): (Instant<Monotonic>, Instant<Monotonic>)| {
+            if (a - b).is_negative() {
+                b
+            } else {
+                a
+            }
+        };
+        Self(self.0.zip(other.0).map(later))
+    }
+
     /// Returns whether the deadline has passed.
     pub(crate) fn is_over(self) -> bool {
         self.left().is_err()

@@ -128,6 +128,19 @@ static const char *do_populate(const char *mib)
 	return outcome(map_block(atol(mib), MAP_POPULATE));
 }
 
+static const char *do_read(const char *mib)
+{
+	size_t size = atol(mib) * MIB;
+	char *start = must(mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0));
+	int zeros = must(open("/dev/zero", O_RDONLY));
+
+	for (size_t done = 0; done < size;)
+		done += must(read(zeros, start + done, size - done));
+	must(close(zeros));
+	add_block(start, size, true);
+	return "ok";
+}
+
 #define NO_ARGUMENT const char *unused __attribute__((unused))
 
 static const char *do_verify(NO_ARGUMENT)
@@ -343,6 +356,7 @@ static const struct command {
 	{ "malloc", do_malloc },	/* MIB: allocate and fill one block */
 	{ "touch", do_touch },		/* MIB: map and fill many small blocks */
 	{ "populate", do_populate },	/* MIB: map one block with MAP_POPULATE, and fill it */
+	{ "read", do_read },		/* MIB: map one block, and fill it with read() */
 	{ "verify", do_verify },	/* check the contents of all blocks */
 	{ "free", do_free },		/* release all blocks */
 	{ "fork", do_fork },		/* verify the blocks in a child on the same node */

@@ -10,6 +10,7 @@
 #include <linux/sched/signal.h>
 #include <linux/string.h>
 #include <linux/syscore_ops.h>
+#include <linux/topology.h>
 #include <linux/uaccess.h>
 
 #include <asm/cpufeature.h>
@@ -76,6 +77,32 @@ void openmosix_cpuid(u32 leaf, u32 subleaf, u32 *out)
 }
 
 /**
+ * openmosix_fast_cores - count the online cores, except efficiency cores beside faster ones
+ */
+unsigned int openmosix_fast_cores(void)
+{
+	unsigned int cpu, cores = 0, efficient = 0;
+
+	for_each_online_cpu(cpu) {
+		enum x86_topology_cpu_type type = cpu_data(cpu).topo.cpu_type;
+
+		if (cpu != cpumask_first(topology_sibling_cpumask(cpu)))
+			continue;
+		cores++;
+		efficient += type == TOPO_CPU_TYPE_EFFICIENCY || type == TOPO_CPU_TYPE_LOW_POWER;
+	}
+	return cores - efficient ?: cores;
+}
+
+/**
+ * openmosix_can_trap_cpuid - check whether the processor has CPUID faulting
+ */
+bool openmosix_can_trap_cpuid(void)
+{
+	return boot_cpu_has(X86_FEATURE_CPUID_FAULT);
+}
+
+/**
  * openmosix_traps_cpuid - check whether CPUID faulting must stay on for all tasks
  *
  * Context: any.
@@ -131,7 +158,7 @@ int openmosix_trap_cpuid(void)
 {
 	int ret;
 
-	if (!boot_cpu_has(X86_FEATURE_CPUID_FAULT))
+	if (!openmosix_can_trap_cpuid())
 		return -ENODEV;
 	traps_cpuid = true;
 	ret = cpuhp_setup_state(CPUHP_AP_ONLINE_DYN, "x86/openmosix:online", enable_faulting, NULL);
@@ -169,7 +196,8 @@ static int cpuid_length(struct pt_regs *regs)
  * openmosix_emulate_cpuid - answer a CPUID instruction without the hidden features
  * @regs: user registers of the current task, which has raised a general protection fault
  *
- * A task that has requested CPUID faulting with arch_prctl() still receives SIGSEGV.
+ * A task that has requested CPUID faulting with arch_prctl() still receives SIGSEGV. It cannot be a
+ * guest, for which only the kernel makes that request.
  *
  * Context: process context, may sleep, no locks held.
  * Return: true if the instruction was CPUID and has been completed.
@@ -179,9 +207,10 @@ bool openmosix_emulate_cpuid(struct pt_regs *regs)
 	u32 leaf = regs->ax, subleaf = regs->cx, out[4];
 	int len;
 
-	if (!traps_cpuid && !IS_ENABLED(CONFIG_OPENMOSIX_FAULT_INJECTION))
+	if (test_thread_flag(TIF_NOCPUID) ? !openmosix_filters_cpuid() :
+	    !traps_cpuid && !IS_ENABLED(CONFIG_OPENMOSIX_FAULT_INJECTION))
 		return false;
-	len = test_thread_flag(TIF_NOCPUID) ? 0 : cpuid_length(regs);
+	len = cpuid_length(regs);
 	if (!len)
 		return false;
 	openmosix_cpuid(leaf, subleaf, out);

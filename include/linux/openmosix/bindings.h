@@ -48,6 +48,7 @@
 
 #include <linux/openmosix/boost.h>
 #include <linux/openmosix/checkpoint.h>
+#include <linux/openmosix/clocks.h>
 #include <linux/openmosix/cpu.h>
 #include <linux/openmosix/descriptors.h>
 #include <linux/openmosix/guest.h>

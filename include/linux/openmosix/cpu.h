@@ -62,6 +62,8 @@ bool openmosix_calls_from_vdso(const struct pt_regs *regs);
 /* arch/x86/kernel/openmosix_isa.c */
 const char *openmosix_cpu_parameter(void);
 void openmosix_cpuid(u32 leaf, u32 subleaf, u32 *out);
+unsigned int openmosix_fast_cores(void);
+bool openmosix_can_trap_cpuid(void);
 int openmosix_trap_cpuid(void);
 bool openmosix_is_missing_opcode(const struct kernel_siginfo *info);
 
@@ -70,6 +72,7 @@ void openmosix_kind(u8 *out);
 
 /* openmosix/hooks/isa.rs */
 u64 openmosix_disabled_xcr0(void);
+bool openmosix_filters_cpuid(void);
 u32 openmosix_hidden_bits(u32 leaf, u32 subleaf, u32 index);
 
 #endif /* _LINUX_OPENMOSIX_CPU_H */

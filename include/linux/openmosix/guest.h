@@ -17,7 +17,6 @@ int openmosix_guest_start(void);
 void openmosix_activate(void);
 int openmosix_become_guest(void);
 int openmosix_sandbox(void);
-int openmosix_set_clocks(s64 monotonic, s64 boottime, s64 realtime);
 int openmosix_map(u16 node, const struct openmosix_vma *vma, bool replace);
 int openmosix_set_brk(unsigned long start_brk, unsigned long brk);
 void openmosix_get_brk(unsigned long *start_brk, unsigned long *brk);

@@ -27,7 +27,7 @@ u64 openmosix_take_kick(void);
 bool openmosix_kick_later(s64 time);
 
 /* kernel/openmosix/futex.c */
-long openmosix_futex(const u64 *args, s64 realtime_ahead, u64 waited);
+long openmosix_futex(const u64 *args, u64 waited);
 bool openmosix_restarts_futex(u64 uaddr);
 u64 openmosix_futex_waited(u64 timeout);
 

@@ -14,6 +14,7 @@ struct socket;
 
 /* net/openmosix/socket.c */
 bool openmosix_is_local_address(const u8 *bytes);
+void openmosix_any_address(u8 *out);
 void openmosix_sk_watch(struct sock *sk, void *watch, void (*on_data)(struct sock *sk),
 			void (*on_space)(struct sock *sk));
 void openmosix_sk_take_ipv4(struct sock *sk);

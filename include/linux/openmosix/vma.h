@@ -73,6 +73,18 @@ struct openmosix_lifted {
 	unsigned long data;
 };
 
+/**
+ * enum openmosix_limit - the effect of a cgroup's limit on memory that is on another node
+ * @OPENMOSIX_LIMIT_FAILS: a charge that exceeds the limit fails
+ * @OPENMOSIX_LIMIT_KILLS: such a charge is also an OOM event, whose victim is the current process
+ * @OPENMOSIX_LIMIT_EXEMPT: the cgroup is not charged, unless it has been since the process left
+ */
+enum openmosix_limit {
+	OPENMOSIX_LIMIT_FAILS,
+	OPENMOSIX_LIMIT_KILLS,
+	OPENMOSIX_LIMIT_EXEMPT,
+};
+
 /* mm/openmosix/vma.c */
 bool openmosix_next_vma(struct mm_struct *mm, unsigned long from, struct openmosix_vma *out);
 bool openmosix_is_pinned(struct page *const *pages, unsigned long nr);
@@ -108,7 +120,7 @@ unsigned long openmosix_resident(struct mm_struct *mm);
 unsigned long openmosix_private(struct mm_struct *mm);
 unsigned long openmosix_needed(struct mm_struct *mm);
 long openmosix_show_resident(struct mm_struct *mm, struct mem_cgroup **group, unsigned long shown,
-			     u64 bytes, bool may_oom);
+			     u64 bytes, enum openmosix_limit limit);
 unsigned long openmosix_peak(struct mm_struct *mm);
 
 #endif /* _LINUX_OPENMOSIX_VMA_H */

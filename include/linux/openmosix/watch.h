@@ -18,6 +18,7 @@ struct openmosix_watch;
  * @kept: bytes from @start to the end of the last page that was never truncated
  * @stay: OPENMOSIX_STAY_* bits that now require the process to return home
  * @changed: the guest's cached pages are stale
+ * @ever_changed: they are, or have been after an earlier event
  */
 struct openmosix_area {
 	unsigned long start;
@@ -25,6 +26,7 @@ struct openmosix_area {
 	unsigned long kept;
 	u32 stay;
 	bool changed;
+	bool ever_changed;
 };
 
 /* kernel/openmosix/watch.c */
@@ -36,6 +38,7 @@ int openmosix_watch_range(struct openmosix_watch *watch, struct mm_struct *mm,
 			  unsigned long start, unsigned long end);
 void openmosix_watch_sleep(struct openmosix_watch *watch, bool asleep);
 bool openmosix_watch_has_events(const struct openmosix_watch *watch);
+u32 openmosix_watch_takes(const struct openmosix_watch *watch);
 bool openmosix_watch_is_open(const struct openmosix_watch *watch);
 bool openmosix_watch_take(struct openmosix_watch *watch);
 bool openmosix_watch_next(struct openmosix_watch *watch, struct mm_struct *mm,

@@ -103,6 +103,8 @@ pub(in crate::guest) struct OutgoingCall<'a> {
     /// The arguments point to the program's memory.
     is_in_program: bool,
     pub(super) purpose: CallPurpose<'a>,
+    /// This node has no memory for the output.
+    pub(in crate::guest) is_starved: bool,
 }
 
 impl<'a> OutgoingCall<'a> {
@@ -118,6 +120,7 @@ impl<'a> OutgoingCall<'a> {
             request,
             is_in_program: true,
             purpose: CallPurpose::Plain,
+            is_starved: false,
         }
     }
 

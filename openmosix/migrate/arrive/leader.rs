@@ -3,6 +3,7 @@
 //! The admission of a process, and the first thread of its guest.
 
 use super::{
+    collect,
     thread::Follower,
     COMMIT_MS, //
 };
@@ -20,6 +21,7 @@ use crate::{
     },
     barrier::{
         Barrier,
+        Round,
         RoundKind, //
     },
     cluster,
@@ -33,6 +35,7 @@ use crate::{
             HomeRpc,
             RpcChannels, //
         },
+        shares,
         shmem::FamilyMember,
         table,
         thread::GuestThread,
@@ -118,6 +121,7 @@ struct Arrival {
     origin: Origin,
     token: Token,
     nice: i32,
+    filtered: FeatureSet,
     reservation: ReservedSlot,
     arriving: Arriving,
     /// The task's id in its pid namespace at home.
@@ -300,7 +304,8 @@ pub(in crate::migrate) fn incoming(connection: Arc<Connection>, from: NodeId) ->
             comm: prepare.comm,
         },
         token: prepare.token,
-        nice: prepare.nice,
+        nice: shares::nice(from, prepare.nice),
+        filtered: cluster::isa::filtered_for(&prepare.isa.into()),
         reservation,
         arriving,
         id: prepare.id,
@@ -368,19 +373,10 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     let _boost = PriorityBoost::begin();
     let stream = &arrival.stream;
     let rpc = HomeRpc::new(stream.clone())?;
-    let mut parts = ArrivedParts::default();
-    let mut frame = first(stream)?;
-    loop {
-        match parts.take(frame, arrival.origin.node) {
-            Ok(true) => frame = next(stream)?,
-            Ok(false) => break,
-            // A guest that already holds pages must free them at once instead.
-            Err(error) if error == ENOMEM && parts.pages == 0 => {
-                discard_image(stream);
-                return Err(error);
-            }
-            Err(error) => return Err(error),
-        }
+    let parts = ArrivedParts::receive(stream)?;
+    // The creation of the address space would undo this, and the other threads inherit it.
+    if !arrival.filtered.is_empty() {
+        cluster::isa::trap_guest()?;
     }
     fault_inject::hit(Point::ArriveInstall)?;
     if arrival.start.is_some() && (parts.family.is_some() || !parts.threads.is_empty()) {
@@ -390,10 +386,10 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     sys::huge::allow(parts.huge);
     let cpu = parts.cpu.ok_or(EPROTO)?;
     let traits = HomeTraits {
-        realtime_ahead: task.realtime_ahead(),
         cpus: task.cpus(),
         has_seccomp: task.has_seccomp(),
         extra_pages: task.install_space()?,
+        filtered: arrival.filtered,
     };
     task.continue_wait(state.thread(), &cpu);
     if cpu.await_futex_next() {
@@ -421,31 +417,9 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
         thread.request_pause();
     }
     table::add(guest.clone())?;
+    guest.stop_clocks_if_asleep();
     drop(state.set_role(Role::Guest(thread.clone())));
-    let start = Arc::pin_init(Rendezvous::new(), GFP_KERNEL)?;
-    let open = |barrier: &mut Barrier| {
-        parts.threads.iter().for_each(|_| barrier.join());
-        barrier.open(RoundKind::Quiesce)
-    };
-    let round = start.update(open).ok_or(EBUSY)?;
-    if !parts.threads.is_empty() {
-        for part in parts.threads {
-            let id = image::thread::id(&part)?;
-            guest.threads().announce(id)?;
-            let follower = Follower {
-                guest: guest.clone(),
-                process: process.clone(),
-                id,
-                part,
-                start: (start.clone(), round),
-            };
-            sys::guest::start_thread(id, follower)?;
-        }
-        // A thread that fails kills the process, which ends this wait.
-        start.await_members(Deadline::NEVER, || 0, || false)?;
-        guest.threads().complete();
-        guest.confine();
-    }
+    let (start, round) = start_threads(&guest, process, parts.threads)?;
     match &arrival.start {
         Some(ready) => {
             arrival.arriving.end();
@@ -462,6 +436,40 @@ fn receive_image(state: &TaskState, arrival: &Arrival) -> Result {
     thread.watch();
     sys::task::raise_resume();
     Ok(())
+}
+
+/// Creates the other threads from their frames. They wait until the returned round passes.
+fn start_threads(
+    guest: &Arc<Guest>,
+    process: &Arc<Process>,
+    threads: KVec<Frame>,
+) -> Result<(Arc<Rendezvous>, Round)> {
+    let start = Arc::pin_init(Rendezvous::new(), GFP_KERNEL)?;
+    let open = |barrier: &mut Barrier| {
+        threads.iter().for_each(|_| barrier.join());
+        barrier.open(RoundKind::Quiesce)
+    };
+    let round = start.update(open).ok_or(EBUSY)?;
+    if threads.is_empty() {
+        return Ok((start, round));
+    }
+    for part in threads {
+        let id = image::thread::id(&part)?;
+        guest.threads().announce(id)?;
+        let follower = Follower {
+            guest: guest.clone(),
+            process: process.clone(),
+            id,
+            part,
+            start: (start.clone(), round),
+        };
+        sys::guest::start_thread(id, follower)?;
+    }
+    // A thread that fails kills the process, which ends this wait.
+    start.await_members(Deadline::NEVER, || 0, || false)?;
+    guest.threads().complete();
+    guest.confine();
+    Ok((start, round))
 }
 
 /// Reports that an image of so many `pages` is installed, and waits until the guest may run.
@@ -510,8 +518,28 @@ struct ArrivedParts {
 }
 
 impl ArrivedParts {
+    /// Receives a whole image.
+    fn receive(stream: &Stream) -> Result<Self> {
+        let (mut parts, mut frame) = (Self::default(), first(stream)?);
+        loop {
+            // Home sends nothing more until it has the answer to this frame.
+            let is_awaited = frame.kind() == Kind::Collect;
+            match parts.take(stream, frame) {
+                Ok(true) => frame = next(stream)?,
+                Ok(false) => return Ok(parts),
+                // A guest that already holds pages must free them at once instead.
+                Err(error) if error == ENOMEM && parts.pages == 0 && !is_awaited => {
+                    discard_image(stream);
+                    return Err(error);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
     /// Processes the next frame. Returns `false` after the last one.
-    fn take(&mut self, frame: Frame, home: NodeId) -> Result<bool> {
+    fn take(&mut self, stream: &Stream, frame: Frame) -> Result<bool> {
+        let home = stream.connection().peer();
         match frame.kind() {
             Kind::ImageStart => {}
             Kind::Task => {
@@ -537,14 +565,8 @@ impl ArrivedParts {
                 _ => sys::guest::map(home, vma, false),
             })?,
             Kind::Guards => image::guards::install(&frame)?,
-            Kind::Pages | Kind::Zeros => {
-                fault_inject::hit(Point::ArriveCopy)?;
-                // Other programs may have taken the room since the admission.
-                if room::for_guest() == 0 {
-                    return Err(ENOMEM);
-                }
-                self.pages += image::memory::install(frame, &AddressSpace::current()?)?;
-            }
+            Kind::Pages | Kind::Zeros => drop(self.install_pages(frame)?),
+            Kind::Collect => collect::run(stream, frame.read()?, |it| self.install_pages(it))?,
             Kind::Cpu => self.cpu = Some(Registers::read(&frame)?),
             Kind::Signals => image::signals::install(&frame)?,
             Kind::Thread if self.threads.len() < THREADS => self.threads.push(frame, GFP_KERNEL)?,
@@ -552,5 +574,17 @@ impl ArrivedParts {
             _ => return Err(EPROTO),
         }
         Ok(true)
+    }
+
+    /// Installs a frame with pages. Returns the number of nonzero ones.
+    fn install_pages(&mut self, frame: Frame) -> Result<u64> {
+        fault_inject::hit(Point::ArriveCopy)?;
+        // Other programs may have taken the room since the admission.
+        if room::for_guest() == 0 {
+            return Err(ENOMEM);
+        }
+        let pages = image::memory::install(frame, &AddressSpace::current()?)?;
+        self.pages += pages;
+        Ok(pages)
     }
 }

@@ -32,13 +32,15 @@ use crate::{
         },
         Process, //
     },
+    room,
     sys::{
         self,
-        boost::PriorityBoost, //
+        boost::PriorityBoost,
         cpu::Regs,
         fsnotify::FileWatch,
         mm::{
             AddressSpace,
+            GroupLimit,
             PageScope, //
         },
     },
@@ -149,7 +151,9 @@ fn attempt(
     let record = timer.clone().done();
     let (bytes, us) = record.copied();
     // If the cgroup has no room for these bytes, the next poll of the guest finds that again.
-    let _ = deputy.claim().show(bytes);
+    let _ = deputy
+        .claim()
+        .show(bytes, room::remote_limit(GroupLimit::Fails));
     cluster::gossip::transferred(to, bytes, us);
     process.migrated(record);
     group.resume(transfer.streams);

@@ -14,11 +14,13 @@
 //!   exits                ◀─────── Commit
 //! ```
 //!
+//! The target gets the pages of a large process [directly](crate::wire::bypass) instead, if it can.
 //! A failure before the commit leaves the process on the source node.
 
 use super::Transfer;
 use crate::{
     deputy::Deputy,
+    link::stream::Stream,
     process::{
         error::MigrationError,
         group::MigrationGroup,
@@ -30,8 +32,13 @@ use crate::{
         target::Target,
         Destination, //
     },
+    sys,
     task_state::TaskState,
     wire::{
+        bypass::{
+            Collect,
+            Lend, //
+        },
         id::NodeId,
         image::ImageEnd,
         Kind, //
@@ -41,6 +48,9 @@ use kernel::{
     prelude::*,
     sync::Arc, //
 };
+
+/// The size from which a further connection costs less than home's forwarding.
+const BYPASS_BYTES: u64 = 4 << 20;
 
 /// Migrates the quiesced process of `source` to `to`, and returns the current thread's new deputy.
 #[inline(never)]
@@ -84,9 +94,10 @@ fn attempt(
     Stay::of(&process.leader(), Some(mm))
         .without_sharing()
         .check()?;
+    let resident = source.resident(process)?;
     let target = match target {
         Some(target) => target,
-        None => Target::reserve(process, source.resident(process)?, to, timer)?,
+        None => Target::reserve(process, resident, to, timer)?,
     };
     timer.enter(Stage::Copy);
     process.show_progress(timer);
@@ -96,15 +107,11 @@ fn attempt(
     let mut transfer = Transfer::send_head(group, target, source.claim())?;
     drop(together);
     let stream = &transfer.target.stream;
-    let mut pages = source.recv_memory(|frame| {
-        let count = if frame.kind() == Kind::Pages {
-            frame.place()?.1
-        } else {
-            0
-        };
-        stream.forward(frame)?;
-        Ok(count as u64)
-    })?;
+    let direct = (resident >= BYPASS_BYTES).then(|| bypass(source, &transfer.target));
+    let mut pages = match direct.transpose()?.flatten() {
+        Some(pages) => pages,
+        None => forward(source, stream)?,
+    };
     // A guest sends its memory only after its exiting threads have released their robust futexes.
     group.prepare()?;
     if let Some(family) = group.family() {
@@ -116,4 +123,30 @@ fn attempt(
     let memory = (source.claim().clone(), source.files().clone());
     let deputy = transfer.commit(state, group, memory, timer)?;
     Ok((transfer, deputy))
+}
+
+/// Has the target get the pages from the source. Returns their number, or `None` if home has to
+/// forward them.
+fn bypass(source: &Deputy, target: &Target) -> Result<Option<u64>, MigrationError> {
+    let ticket = sys::crypto::random();
+    source.lend_memory(&Lend {
+        ticket,
+        target: target.node.get(),
+    })?;
+    target.collect(&Collect {
+        ticket,
+        source: source.node().get(),
+    })
+}
+
+/// Forwards the pages from the source to the target. Returns their number.
+fn forward(source: &Deputy, target: &Stream) -> Result<u64, MigrationError> {
+    source.recv_memory(|frame| {
+        let count = match frame.kind() {
+            Kind::Pages => frame.place()?.1,
+            _ => 0,
+        };
+        target.forward(frame)?;
+        Ok(count as u64)
+    })
 }

@@ -28,12 +28,18 @@ impl Process {
         self.inner.lock().placing.needed = bytes;
     }
 
+    /// Records whether those bytes exceed the limit of the process's control group at home.
+    pub(crate) fn set_exceeds_group(&self, exceeds: bool) {
+        self.inner.lock().placing.exceeds_group = exceeds;
+    }
+
     /// Returns the size of a process that is away, if its home node has no room for it now.
     pub(crate) fn too_large_for_home(&self) -> Option<u64> {
         let inner = self.inner.lock();
         let needed = (inner.node != 0).then_some(inner.placing.needed);
+        let exceeds_group = inner.placing.exceeds_group;
         drop(inner);
-        needed.filter(|bytes| !room::fits_home(*bytes))
+        needed.filter(|bytes| exceeds_group || !room::fits_home(*bytes))
     }
 
     /// Returns whether the process is at home, or could return there now.

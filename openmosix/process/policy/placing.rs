@@ -186,6 +186,8 @@ pub(in crate::process) struct Placing {
     running: u32,
     /// The bytes that the guest would bring to its next node.
     pub(super) needed: u64,
+    /// These exceed the limit of its control group at home, which does not count them yet.
+    pub(super) exceeds_group: bool,
     /// The resident bytes at the last sample.
     sampled_bytes: Option<u64>,
     history: History,
@@ -301,6 +303,10 @@ pub(crate) struct Snapshot {
     loses: bool,
     usage: Rates,
     resident: u64,
+    /// Further bytes that a migration would carry, which the members of a family have in common.
+    shared: u64,
+    /// The process is too large for its control group at home.
+    exceeds_group: bool,
     peak: u64,
     growth: u64,
     rules: Rules,
@@ -372,6 +378,8 @@ impl Snapshot {
         self.expected_us = self.expected_us.saturating_add(other.expected_us);
         self.loses |= other.loses;
         self.resident = self.resident.saturating_add(other.resident);
+        self.shared = self.shared.max(other.shared);
+        self.exceeds_group |= other.exceeds_group;
         self.growth = self.growth.saturating_add(other.growth);
         self.settled_ms = self.settled_ms.min(other.settled_ms);
         self.pushed = (other.pushed.filter(|why| *why == Why::Oom))
@@ -392,6 +400,7 @@ impl Snapshot {
 
     /// Returns the input for the balancer of `home`.
     pub(crate) fn process(&self, home: NodeId) -> decision::ProcessView<'_> {
+        let resident = self.resident.saturating_add(self.shared);
         decision::ProcessView {
             pid: self.pid,
             at: self.node.unwrap_or(home),
@@ -403,10 +412,10 @@ impl Snapshot {
             has_slot: self.has_slot,
             loses: self.loses,
             usage: self.usage,
-            resident: self.resident,
+            resident,
             peak: self.peak,
             growth: self.growth,
-            fits_home: !self.is_away() || room::fits_home(self.resident),
+            fits_home: !self.is_away() || !self.exceeds_group && room::fits_home(resident),
             rules: self.rules.view(self.ordered, self.stays, self.needs),
             pushed: self.pushed,
         }
@@ -516,7 +525,7 @@ impl Process {
         let stays = Stay::of(&leader, None).is_any() || sys::task::is_stopped(&leader);
         let traffic = self.calls.read();
         let (now_ms, age_ms) = (now_ms(), uses.age_ns / MS);
-        let (threads, has_family) = (self.threads.count(), self.family().is_some());
+        let threads = self.threads.count();
         let mut inner = self.inner.lock();
         let next = inner.requests.next();
         let is_migrating = next.is_some_and(|it| !it.at_exec) || inner.requests.active.is_some();
@@ -527,8 +536,6 @@ impl Process {
             Some(_) => (placing.resident, placing.running),
         };
         let (pushed, needed) = placing.demand(node.is_some(), now_ms);
-        // Each member of a family needs the memory that all share.
-        let needed = if has_family { 0 } else { needed };
         let growth = resident.saturating_sub(placing.sampled_bytes.unwrap_or(resident));
         placing.sampled_bytes = Some(resident);
         let watch = match placing.watch {
@@ -559,7 +566,9 @@ impl Process {
                 data_node: u16::try_from(uses.data_node).ok().and_then(NodeId::new),
                 ..watch.statistics.usage()
             },
-            resident: resident.max(needed),
+            resident,
+            shared: needed.saturating_sub(resident),
+            exceeds_group: placing.exceeds_group,
             peak: 0,
             growth,
             rules: placing.rules.clone(),

@@ -93,7 +93,8 @@ impl Member {
         };
         let running = self
             .exec_slots
-            .correct(self.vector.running, self.vector.running_guests);
+            .correct(self.vector.running, self.vector.running_guests)
+            .saturating_sub(self.yielding);
         let (all, processors) = (self.vector.processors, self.guest_processors());
         // The node's own processes fill the processors that guests cannot use first.
         let closed = u32::from(all.count() - processors.count()) * PROCESS;
@@ -136,7 +137,7 @@ impl Member {
     }
 
     /// Returns the processes that were sent to the node and that it has not told of yet.
-    fn promised(&self) -> Promise {
+    pub(super) fn promised(&self) -> Promise {
         self.promises.open(self.born_ms)
     }
 
@@ -289,6 +290,8 @@ impl Bid {
 impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     /// Looks at all nodes.
     pub(super) fn survey(&mut self, now_ms: u64) -> Survey {
+        let home = self.own.node;
+        (self.view.slots_mut().iter_mut()).for_each(|it| it.update_yielding(home));
         let others = self.view.slots().iter();
         let nodes = 1 + others.filter(|slot| !slot.standing.is_down()).count();
         let scale = Scale::new(nodes, self.own.place().load(&Demand::PLAIN));
@@ -362,12 +365,17 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
         candidates.iter().filter(|candidate| candidate.sent).count()
     }
 
-    /// Counts a process where it goes, if it goes.
+    /// Counts a process where it goes, if it goes and it is its turn.
     pub(super) fn send(&mut self, now_ms: u64, candidate: &mut Candidate<'_>) {
-        if let Some(to) = candidate.decision.to {
-            self.commit(now_ms, &candidate.process, to);
-            candidate.sent = true;
+        let Some(to) = candidate.decision.to else {
+            return;
+        };
+        if candidate.decision.why != Why::Oom && !self.has_turn(now_ms, &candidate.process, to) {
+            (candidate.decision.to, candidate.decision.why) = (None, Why::Later);
+            return;
         }
+        self.commit(now_ms, &candidate.process, to);
+        candidate.sent = true;
     }
 
     /// Decides for one process alone, as `migrate PID balance` asks.

@@ -2,6 +2,8 @@
 
 //! Processes that this node has sent to another one, and that the other one has not told of yet.
 
+use super::PERIOD_MS;
+
 /// Milliseconds after which a node has noticed, and told, that a process arrived.
 const NOTICED_MS: u64 = 1_000;
 
@@ -92,5 +94,40 @@ impl Promises {
         promise.guests = promise.guests.saturating_sub(1);
         promise.running = promise.running.saturating_sub(running);
         promise.bytes = promise.bytes.saturating_sub(bytes);
+    }
+}
+
+/// The transfers that are under way on the link to a node.
+#[derive(Clone, Copy, Debug)]
+pub struct LinkBacklog {
+    count: u16,
+    /// The time at which they should be over. A transfer that stalls holds up no others beyond it.
+    until_ms: u64,
+}
+
+impl LinkBacklog {
+    /// The link is idle.
+    pub const NONE: Self = Self {
+        count: 0,
+        until_ms: 0,
+    };
+
+    /// Returns whether the transfers end within this period.
+    pub(super) fn is_short(&self, now_ms: u64) -> bool {
+        self.until_ms < now_ms.saturating_add(PERIOD_MS)
+    }
+
+    /// Adds a transfer that would take `travel_ms` on its own.
+    pub(super) fn begin(&mut self, now_ms: u64, travel_ms: u64) {
+        self.count = self.count.saturating_add(1);
+        self.until_ms = self.until_ms.max(now_ms).saturating_add(travel_ms);
+    }
+
+    /// Removes a transfer.
+    pub(super) fn end(&mut self) {
+        self.count = self.count.saturating_sub(1);
+        if self.count == 0 {
+            *self = Self::NONE;
+        }
     }
 }

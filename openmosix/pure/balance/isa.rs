@@ -7,7 +7,8 @@
 //!
 //! 1. The node has every feature that the program was told of, except for [trapping] features. If
 //!    the program uses one of those, it returns home and repeats the instruction.
-//! 2. Home has every feature that the node reports, so that the program can always return.
+//! 2. Home has every feature that the node reports, so that the program can always return. A
+//!    node that [filters](Isa::filters) `CPUID` reports no others to the program.
 //!
 //! Features that add registers never count as trapping. Signal frames and the buffers of the
 //! dynamic linker hold these registers, so both nodes need the same ones at the same offsets.
@@ -32,6 +33,8 @@ pub struct Isa {
     pub avx512_offset: u16,
     /// The same for the protection key register.
     pub pkru_offset: u16,
+    /// `CPUID` reports to each guest only the features that the guest's home node reports.
+    pub filters: bool,
 }
 
 /// The reason for which a process cannot run on a node.
@@ -52,6 +55,7 @@ impl Isa {
         hidden: FeatureSet::NONE,
         avx512_offset: 0,
         pkru_offset: 0,
+        filters: false,
     };
 
     /// Reads the instruction set from `cpuid(leaf, subleaf)`. `xcr0` has the enabled state
@@ -68,6 +72,7 @@ impl Isa {
             hidden: FeatureSet::NONE,
             avx512_offset: offset(FeatureSet::AVX512F, 5),
             pkru_offset: offset(FeatureSet::PKU, 9),
+            filters: false,
         }
     }
 
@@ -76,11 +81,24 @@ impl Isa {
         self.has.without(self.hidden)
     }
 
+    /// Returns the features that `CPUID` reports to the guests of `home`.
+    pub fn shows_to(&self, home: &Self) -> FeatureSet {
+        match self.filters {
+            true => self
+                .shows()
+                .common(home.shows().union(FeatureSet::REGISTERS)),
+            false => self.shows(),
+        }
+    }
+
     /// Checks whether a process of this node that requires `required` can run on `target`.
     pub fn check(&self, required: FeatureSet, target: &Self) -> Result<(), IsaConflict> {
         let registers = |isa: &Self| isa.has.common(FeatureSet::REGISTERS);
         let missing = required.union(registers(self)).without(target.has);
-        let extra = target.shows().union(registers(target)).without(self.has);
+        let extra = target
+            .shows_to(self)
+            .union(registers(target))
+            .without(self.has);
         if !missing.is_empty() {
             Err(IsaConflict::TargetLacks(missing))
         } else if !extra.is_empty() {

@@ -12,6 +12,7 @@ use super::load::{
 use super::{
     allocation::Resources,
     cost::NodeLoad,
+    fair::HeavyHomes,
     quota::GuestQuota,
     rules::{
         LoadLimits,
@@ -21,6 +22,7 @@ use super::{
     vector::{
         Edition,
         NodeAddress,
+        NodeContact,
         Platform,
         Status,
         Vector, //
@@ -74,6 +76,10 @@ pub struct LocalNode {
     pub(super) allocated: Resources,
     /// With whom it can exchange processes.
     pub platform: Platform,
+    /// The home nodes that use it most.
+    pub(super) homes: HeavyHomes,
+    /// The means to reach it on another network.
+    pub contact: NodeContact,
     /// The programs that have a [slot](super::at_exec) here.
     pub(super) slots: u16,
     local: Average,
@@ -167,6 +173,8 @@ impl LocalNode {
             is_starved: false,
             allocated: Resources::default(),
             platform: Platform::default(),
+            homes: HeavyHomes::NONE,
+            contact: NodeContact::NONE,
             slots: 0,
             local: Average::LOAD,
             latest: [0; LATEST],
@@ -388,6 +396,8 @@ impl LocalNode {
             limits: self.limits,
             quota: self.quota(),
             platform: self.platform,
+            homes: self.homes,
+            contact: self.contact,
         }
     }
 }

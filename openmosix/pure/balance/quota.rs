@@ -30,7 +30,8 @@ impl GuestQuota {
         let cpus = self.cpus.unwrap_or(whole).min(whole).max(1);
         let count = cpus.div_ceil(PROCESS);
         let speed = u64::from(all.speed()) * u64::from(cpus) / u64::from(count * PROCESS).max(1);
-        Processors::new(count as u16, speed as u32)
+        let fast = all.count() - all.slow();
+        Processors::new(count as u16, speed as u32).with_slow((count as u16).saturating_sub(fast))
     }
 
     /// Returns whether `test` holds for the memory of the node, and for the quota.

@@ -268,6 +268,7 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
     }
 
     /// Has a process leave, if there is a place for it; otherwise it is not tried again in this period.
+    /// Returns whether it leaves, now or when it is its turn.
     fn push(
         &mut self,
         now_ms: u64,
@@ -287,6 +288,6 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             };
         }
         self.send(now_ms, candidate);
-        candidate.sent
+        candidate.sent || candidate.decision.why == Why::Later
     }
 }

@@ -2,6 +2,7 @@
 
 //! The knowledge that one node has of another: who it is, how it stands with it, and what it said about itself.
 
+use super::fair::HeavyHomes;
 use super::isa::{
     features::FeatureSet,
     Isa,
@@ -134,6 +135,7 @@ impl From<Isa> for gossip::IsaRecord {
             hidden: isa.hidden.0,
             avx512_offset: isa.avx512_offset,
             pkru_offset: isa.pkru_offset,
+            filters: isa.filters.into(),
         }
     }
 }
@@ -145,6 +147,7 @@ impl From<gossip::IsaRecord> for Isa {
             hidden: FeatureSet(record.hidden),
             avx512_offset: record.avx512_offset,
             pkru_offset: record.pkru_offset,
+            filters: record.filters != 0,
         }
     }
 }
@@ -219,6 +222,27 @@ pub struct Vector {
     pub quota: GuestQuota,
     /// With whom it can exchange processes.
     pub platform: Platform,
+    /// The home nodes that use it most.
+    pub homes: HeavyHomes,
+    /// The means to reach it on another network.
+    pub contact: NodeContact,
+}
+
+/// The means by which a node with several networks is found and recognized on any of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeContact {
+    /// The random number that identifies the node in its handshakes.
+    pub identity: u32,
+    /// One of its addresses. Each vector has another one.
+    pub address: NodeAddress,
+}
+
+impl NodeContact {
+    /// The node has not told any.
+    pub const NONE: Self = Self {
+        identity: 0,
+        address: [0; 16],
+    };
 }
 
 /// The vector of a node, as a peer has told it.
@@ -262,6 +286,7 @@ const AGES: u64 = u32::MAX as u64;
 impl Vector {
     /// This vector as a message tells it: how it stands with the node, and how many milliseconds ago it said this.
     pub fn tell(&self, standing: Standing, age_ms: u64) -> gossip::VectorRecord {
+        let [first_home, second_home, third_home] = self.homes.0;
         gossip::VectorRecord {
             node: self.node.get(),
             status: self.status.bits(),
@@ -286,6 +311,12 @@ impl Vector {
             kernel: self.platform.kernel,
             isa: self.platform.isa.into(),
             quota: self.quota.into(),
+            first_home,
+            second_home,
+            third_home,
+            slow_cpus: self.processors.slow().into(),
+            identity: self.contact.identity,
+            other_address: self.contact.address,
         }
     }
 }
@@ -297,6 +328,7 @@ impl Told {
         let standing = wire.standing.variant().ok_or(Malformed)?;
         if wire.cpus == 0
             || wire.speed == 0
+            || wire.slow_cpus > wire.cpus.into()
             || wire.free > wire.total
             || wire.quota.free > wire.quota.limit
             || wire.pressure > 1_000
@@ -313,7 +345,7 @@ impl Told {
                 version: wire.version,
             },
             status: Status::from_bits(wire.status),
-            processors: Processors::new(wire.cpus, wire.speed),
+            processors: Processors::new(wire.cpus, wire.speed).with_slow(wire.slow_cpus as u16),
             running: wire.running,
             running_guests: wire.running_guests,
             guests: wire.guests,
@@ -333,6 +365,11 @@ impl Told {
             platform: Platform {
                 kernel: wire.kernel,
                 isa: wire.isa.into(),
+            },
+            homes: HeavyHomes([wire.first_home, wire.second_home, wire.third_home]),
+            contact: NodeContact {
+                identity: wire.identity,
+                address: wire.other_address,
             },
         };
         Ok(Self {

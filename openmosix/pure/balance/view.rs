@@ -14,12 +14,17 @@ use super::load::{
 };
 use super::{
     at_exec::ExecSlots,
-    in_flight::Promises,
+    fair::HeavyHomes,
+    in_flight::{
+        LinkBacklog,
+        Promises, //
+    },
     isa::Isa,
     quota::GuestQuota,
     rules::LoadLimits,
     vector::{
         Edition,
+        NodeContact,
         Platform,
         Standing,
         Status,
@@ -78,6 +83,12 @@ pub struct Member {
     pub spared_ms: u64,
     /// How often in a row it has.
     pub refusals: u8,
+    /// Hundredths of its guests that would yield to one more process of this node.
+    pub(super) yielding: u32,
+    /// The amount that is added to the nice values of its processes on this node.
+    pub nice: u8,
+    /// The transfers on the link to it.
+    pub(super) backlog: LinkBacklog,
     /// How fast it can be reached.
     pub path: Path,
     /// The round-trip time of the path has been measured.
@@ -112,6 +123,8 @@ impl Member {
                 kernel: 0,
                 isa: Isa::NONE,
             },
+            homes: HeavyHomes::NONE,
+            contact: NodeContact::NONE,
         },
         born_ms: 0,
         standing: Standing::Gone,
@@ -125,6 +138,9 @@ impl Member {
         sent: 0,
         spared_ms: 0,
         refusals: 0,
+        yielding: 0,
+        nice: 0,
+        backlog: LinkBacklog::NONE,
         path: Path::ASSUMED,
         is_pinged: false,
         call_extra_us: 0,

@@ -73,12 +73,12 @@ impl DeputyWait {
             (Self::Transfer, Kind::FetchFile | Kind::Journal | Kind::Evict) => FrameUse::Handle,
             (Self::Transfer, _) => FrameUse::Refuse,
             (Self::LastWrites, Kind::Writes) => FrameUse::Handle,
-            (Self::LastWrites, Kind::Journal | Kind::Evict | Kind::Starved) => FrameUse::Ignore,
+            (Self::LastWrites, Kind::Journal | Kind::Evict) => FrameUse::Ignore,
             // The guest has sent its writes before anything that it waits for.
             (Self::LastWrites, _) => FrameUse::End,
             (_, Kind::Call | Kind::Paused | Kind::Quiesced) => FrameUse::Handle,
             (_, Kind::FilterQuery | Kind::FetchFile) => FrameUse::Handle,
-            (_, Kind::Journal | Kind::Writes | Kind::Evict | Kind::Starved) => FrameUse::Handle,
+            (_, Kind::Journal | Kind::Writes | Kind::Evict) => FrameUse::Handle,
             _ => FrameUse::Refuse,
         }
     }
@@ -209,7 +209,7 @@ impl DeputyDialogue {
         self.awaits_restart = true;
     }
 
-    /// Records that the guest restarts no call: it has been silent for too long, or is starved.
+    /// Records that the guest has been silent for too long to be restarting a call.
     pub fn time_out(&mut self) {
         self.awaits_restart = false;
     }

@@ -34,7 +34,7 @@ impl GuestWait {
             (Self::Reply(awaited), _) if seq == awaited => FrameUse::End,
             (Self::Resume, Kind::Resume | Kind::Recall) => FrameUse::End,
             (Self::Verdict, Kind::Commit | Kind::Abort) => FrameUse::End,
-            (Self::Verdict, Kind::MemoryRequest | Kind::Kill) => FrameUse::End,
+            (Self::Verdict, Kind::MemoryRequest | Kind::Lend | Kind::Kill) => FrameUse::End,
             // Home sent these before it received `Paused` or `Quiesced`.
             (Self::Resume, Kind::Pause) | (Self::Verdict, Kind::Recall) => FrameUse::Ignore,
             // In a wait for the verdict, a signal is waiting at home in case the thread stays.

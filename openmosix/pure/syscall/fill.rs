@@ -16,6 +16,7 @@ const PROT_WRITE: u64 = 0x2;
 const MAP_SHARED: u64 = 0x1;
 const MAP_ANONYMOUS: u64 = 0x20;
 const MAP_POPULATE: u64 = 0x8000;
+const MSG_WAITALL: u64 = 0x100;
 const MADV_POPULATE_WRITE: u32 = 23;
 
 /// The range that a call may fill.
@@ -43,7 +44,10 @@ pub fn filled(nr: u32, args: &Args) -> Option<Fill> {
         (_, CallOp::Random) => (Some(first), second),
         (_, CallOp::Transfer(it)) if it.is_write => return None,
         (_, CallOp::Transfer(it)) if !it.is_vector => (Some(second), third),
-        (_, CallOp::Receive(SocketData::Buffer)) => (Some(second), third),
+        // Otherwise the call returns no more than the socket holds, however large the buffer is.
+        (_, CallOp::Receive(SocketData::Buffer)) if flags & MSG_WAITALL != 0 => {
+            (Some(second), third)
+        }
         (_, CallOp::Transfer(_) | CallOp::Receive(_)) => (None, 0),
         _ => return None,
     };

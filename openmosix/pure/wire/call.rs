@@ -241,6 +241,9 @@ pub enum CallFlag {
     HasSignals = 4,
     /// The call opens a file for reading whose content the guest's node does not have.
     WantsContent = 8,
+    /// The guest's node has no memory for the call's output. Home has the call restarted, unless a
+    /// signal is pending, which must meet the call.
+    Starved = 16,
 }
 
 /// The properties of a [`Reply`].

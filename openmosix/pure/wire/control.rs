@@ -33,6 +33,22 @@ pub struct Free {}
 #[wire(kind = 0x02, sender = any)]
 pub struct Leave {}
 
+/// The sender goes to sleep, or has woken. It repeats this on each new connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x07, sender = any, reply = SleepNoted)]
+pub struct Sleep {
+    /// The number of times that the sender has gone to sleep or woken: odd while it sleeps.
+    pub epoch: u32,
+}
+
+/// The reply to [`Sleep`], after the clocks of the sender's guests have been stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x08, sender = any)]
+pub struct SleepNoted {
+    /// As in the request.
+    pub epoch: u32,
+}
+
 /// The sender's host name, at connection setup and after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x06, sender = any, max = HostName::LONGEST)]

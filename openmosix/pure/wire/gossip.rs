@@ -23,6 +23,17 @@ pub struct IsaRecord {
     pub avx512_offset: u16,
     /// The offset of the protection key register, or 0.
     pub pkru_offset: u16,
+    /// 1 if the node hides from each guest the features that its home does not report, otherwise 0.
+    pub filters: u32,
+}
+
+/// The load that the guests of one home node put on another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+pub struct HomeRecord {
+    /// The id of the home node, or 0.
+    pub node: u16,
+    /// The number of its runnable threads.
+    pub running: u16,
 }
 
 /// The share of a node that its guests may use together.
@@ -100,11 +111,23 @@ pub struct VectorRecord {
     pub isa: IsaRecord,
     /// The limits of `openmosix.slice`.
     pub quota: QuotaRecord,
+    /// The home node with the most runnable guests.
+    pub first_home: HomeRecord,
+    /// The home node with the second most.
+    pub second_home: HomeRecord,
+    /// The home node with the third most.
+    pub third_home: HomeRecord,
+    /// The CPUs that are sibling threads or efficiency cores; at most `cpus`.
+    pub slow_cpus: u32,
+    /// The random number that identifies the node in its handshakes, or 0.
+    pub identity: u32,
+    /// One of its addresses, chosen at random for each vector, or zeros.
+    pub other_address: [u8; 16],
 }
 
 impl VectorRecord {
     /// Its bytes.
-    pub const SIZE: usize = 124;
+    pub const SIZE: usize = 164;
 }
 
 /// Vectors of nodes: first the sender's own, then news, then the freshest ones.

@@ -116,6 +116,8 @@ pub struct Usage {
     pub running: u64,
     /// 1 if the thread that home asked about sleeps in a futex wait, otherwise 0.
     pub asleep: u64,
+    /// 1 if the guest reads its clocks at home because home has slept, otherwise 0.
+    pub clocks_stopped: u64,
     /// The statistics of the process.
     pub totals: CallTotals,
 }
@@ -135,11 +137,6 @@ pub struct Evict {
     /// The bytes that the guest needs on its next node.
     pub needed: u64,
 }
-
-/// The thread waits for memory before its next call, so home must not wait for that call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
-#[wire(kind = 0x6c, sender = guest)]
-pub struct Starved {}
 
 /// The program has caused a synchronous signal for which it has no handler. Follows [`Quiesced`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]

@@ -185,6 +185,18 @@ pub struct EvictRefused {}
 #[wire(kind = 0x6b, sender = home, reply = Done)]
 pub struct CancelMemory {}
 
+/// Gives a guest the clocks of its home node after that has slept. The reply has the length 0 if
+/// the guest's node knows of another epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x6d, sender = home, reply = Done)]
+pub struct SetClocks {
+    /// The nanoseconds by which the clocks of the process are ahead of those of the guest's node.
+    pub ahead: super::prepare::Clock,
+    /// The epoch of home's last [`Sleep`](super::control::Sleep) before it measured these, or 0
+    /// if only the time of day has been set.
+    pub epoch: u32,
+}
+
 /// The requested pages are unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x61, sender = both)]

@@ -9,18 +9,24 @@ Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
 GossipFlag = c.bits("GossipFlag", ASK=1)
 Standing = c.numbers("Standing", ALIVE=0, SUSPECT=1, GONE=2, LEFT=3)
-IsaRecord = c.record("IsaRecord", has=c.Octets(12), hidden=c.Octets(12), avx512_offset=c.U16, pkru_offset=c.U16)
+IsaRecord = c.record(
+    "IsaRecord", has=c.Octets(12), hidden=c.Octets(12), avx512_offset=c.U16, pkru_offset=c.U16, filters=c.U32,
+)
 QuotaRecord = c.record("QuotaRecord", cpus=c.U32, limit=c.U32, free=c.U32)
+HomeRecord = c.record("HomeRecord", node=c.U16, running=c.U16)
 VectorRecord = c.record(
     "VectorRecord", node=c.U16, status=c.U16, standing=c.U16, cpus=c.U16, address=c.Octets(16), life=c.U32,
     version=c.U32, age=c.U32, running=c.U32, speed=c.U32, guests=c.U16, pressure=c.U16, free=c.U64, total=c.U64,
     load_limit=c.U32, cpu_limit=c.U32, load_mode=c.U8, cpu_mode=c.U8, most_guests=c.U16, running_guests=c.U32,
-    kernel=c.U32, isa=IsaRecord, quota=QuotaRecord,
+    kernel=c.U32, isa=IsaRecord, quota=QuotaRecord, first_home=HomeRecord, second_home=HomeRecord,
+    third_home=HomeRecord, slow_cpus=c.U32, identity=c.U32, other_address=c.Octets(16),
 )
 Gossip = c.message("Gossip", 0x03, flags=c.U32, before_vectors=c.Integer(4), vectors=c.Array(VectorRecord))
 Pong = c.message("Pong", 0x04)
 Free = c.message("Free", 0x05)
 HostName = c.message("HostName", 0x06, name=c.Octets())
+Sleep = c.message("Sleep", 0x07, epoch=c.U32)
+SleepNoted = c.message("SleepNoted", 0x08, epoch=c.U32)
 PrepareFlag = c.bits("PrepareFlag", ORDERED=1, START=2)
 Prepare = c.message(
     "Prepare", 0x10, kernel=c.Octets(32), isa=IsaRecord, required=c.Octets(12), home=c.U16, flags=c.U16, pid=c.U32,
@@ -38,6 +44,11 @@ Join = c.message("Join", 0x13, token=c.Octets(16), id=c.U32)
 ClockRequest = c.message("ClockRequest", 0x14)
 EarlyJoin = c.message("EarlyJoin", 0x16, token=c.Octets(16))
 Allocate = c.message("Allocate", 0x17, bytes=c.U64, cpus=c.U32)
+Lend = c.message("Lend", 0x18, ticket=c.Octets(16), target=c.U16)
+Collect = c.message("Collect", 0x19, ticket=c.Octets(16), source=c.U16)
+Redeem = c.message("Redeem", 0x1a, ticket=c.Octets(16))
+CollectState = c.numbers("CollectState", RUNNING=0, COMPLETE=1, UNREACHABLE=2)
+Collected = c.message("Collected", 0x1b, pages=c.U64, state=c.U16)
 ImageStart = c.message("ImageStart", 0x20)
 Mm = c.message("Mm", 0x21, start_brk=c.U64, brk=c.U64, vdso=c.U64, mmap_base=c.U64, huge=c.U32, family=c.Octets(16))
 VmaFlag = c.bits("VmaFlag", READ=1, WRITE=2, EXEC=4, GROWS_DOWN=256, HUGE=512, NO_HUGE=1024)
@@ -71,7 +82,7 @@ Guards = c.message("Guards", 0x2c, regions=c.Array(GuardRecord))
 Commit = c.message("Commit", 0x30)
 Committed = c.message("Committed", 0x31)
 Abort = c.message("Abort", 0x32, reason=c.U16, text=c.Octets())
-CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4, WANTS_CONTENT=8)
+CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4, WANTS_CONTENT=8, STARVED=16)
 CallTotals = c.record("CallTotals", local_calls=c.U64, overhead_ns=c.U64)
 MemoryUsage = c.record("MemoryUsage", peak=c.U64, minor_faults=c.U64, major_faults=c.U64)
 NewMapping = c.record("NewMapping", fd=c.U32, addr=c.U64, len=c.U64, prot=c.U32, flags=c.U32, offset=c.U64, lease=c.U64)
@@ -138,7 +149,7 @@ Quiesced = c.message("Quiesced", 0x47, why=c.U64, cpu_ns=c.U64)
 Stale = c.message("Stale", 0x48, start=c.U64, len=c.U64, kept=c.U64)
 Usage = c.message(
     "Usage", 0x49, cpu_ns=c.U64, resident=c.U64, needed=c.U64, peak=c.U64, minor_faults=c.U64, major_faults=c.U64,
-    running=c.U64, asleep=c.U64, totals=CallTotals,
+    running=c.U64, asleep=c.U64, clocks_stopped=c.U64, totals=CallTotals,
 )
 Kill = c.message("Kill", 0x4a)
 Fault = c.message("Fault", 0x4c, info=c.Octets(128), cpu_ns=c.U64, trap=c.U64, error=c.U64, address=c.U64)
@@ -165,7 +176,7 @@ FetchShared = c.message("FetchShared", 0x68, start=c.U64, end=c.U64, touched=c.U
 Terminate = c.message("Terminate", 0x69)
 EvictRefused = c.message("EvictRefused", 0x6a)
 CancelMemory = c.message("CancelMemory", 0x6b)
-Starved = c.message("Starved", 0x6c)
+SetClocks = c.message("SetClocks", 0x6d, ahead=Clock, epoch=c.U32)
 OperationFlag = c.bits("OperationFlag", PAGES=1, HARD=2)
 FileTime = c.record("FileTime", seconds=c.I64, nanoseconds=c.I64)
 FileTimes = c.record("FileTimes", atime=FileTime, mtime=FileTime, ctime=FileTime)

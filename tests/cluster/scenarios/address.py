@@ -213,3 +213,34 @@ def booted(cluster):
             expect("status of node 3", "1", cluster[1].read(about(3, "status")).strip(), 1)
         finally:
             assign(cluster, {3: 3})
+
+
+def two_networks(laptop, cluster):
+    """The servers have joined on a private network, and the laptop joins one of them on the office network."""
+    first, second = sorted(cluster.nodes.keys() - {laptop})
+    with left(cluster, cluster.nodes):
+        try:
+            for number, node in cluster.nodes.items():
+                node.shell(f"ip address add 10.2.0.{number}/24 dev eth0")
+            cluster[laptop].shell(f"ip address del {address(laptop)}/24 dev eth0")
+            configure(cluster[first], [f"me {first}"])
+            configure(cluster[second], [f"me {second}", f"join {address(first)}"])
+            cluster[first].until(about(second, "status"), "^3$", SOON)
+            configure(cluster[laptop], [f"me {laptop}", f"join 10.2.0.{first}"])
+            cluster[laptop].until(about(second, "address"), rf"^10\.2\.0\.{second}$", SOON)
+            cluster.whole(SOON)
+            with cluster[laptop].start([probe("pipe")]) as job:
+                job.ready()
+                for place in (second, first, "home"):
+                    job.move(place)
+                    job.alive()
+                finish(job)
+        finally:
+            for node in cluster.nodes.values():
+                node.write(ADMIN + "mospe", "0")
+            assign(cluster, {number: number for number in cluster.nodes})
+
+
+for laptop, name in ((1, "called"), (3, "calling")):
+    add(f"address/networks/{name}", f"Node {laptop} reaches a server at an address that the servers do not use",
+        partial(two_networks, laptop), nodes=3, idle=True, slow=laptop == 3, long=laptop != 3)

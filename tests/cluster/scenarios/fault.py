@@ -18,9 +18,10 @@ PROMPTLY = 60    # seconds until everybody has noticed the end of a process, or 
 # Points whose fault is that of a link in use: the process may end, as it does when a peer is lost.
 MAY_END = {"send", "receive", "fetch", "call", "depart-committed", "arrive-committed"}
 
-# Points that no migration passes. The scenarios in files/, start/, homefiles/ and checkpoint/faults reach them.
+# Points at which no migration fails. The scenarios in files/, start/, homefiles/, relay/ and checkpoint/faults
+# reach them.
 OTHER_POINTS = {"file-reply", "file-writeback", "file-commit", "file-slow-commit", "file-vanish", "checkpoint-copy", "restart-copy",
-                "start-join", "start-commit", "fetch-stall"}
+                "start-join", "start-commit", "fetch-stall", "arrive-collect"}
 
 # Where the process is before, and where it is asked to go.
 WAYS = {"there": ((), "2"), "back": (("2",), "home"), "third": (("2",), "3")}

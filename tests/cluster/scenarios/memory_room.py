@@ -22,6 +22,7 @@ from fixtures.room import (
     blocked,
     clearing,
     guest_pid,
+    memory_mib,
     more_than,
     oom_kills,
     slice_limit,
@@ -67,7 +68,7 @@ def expect_unmoved(job):
 
 def await_nowhere(cluster, job):
     """Wait until both nodes report that an expelled job has no place to go."""
-    server, size = cluster[SERVER], more_than(cluster[HOME]) * MIB
+    server, size = cluster[SERVER], memory_mib(cluster[HOME]) * MIB
     server.until(f"/proc/hpc/remote/{guest_pid(server, job.process.pid)}/eviction", "^expel nowhere$", LONG)
     until(lambda: job.process.proc("why"), lambda: int(why(job.process)[0].get("too_large_for_home", 0)) >= size)
 
@@ -188,7 +189,7 @@ def outgrow_node(command, cluster):
         job.finish()
 
 
-for command, means in (("touch", "page faults"), ("populate", "MAP_POPULATE")):
+for command, means in (("touch", "page faults"), ("populate", "MAP_POPULATE"), ("read", "one read()")):
     add(f"memory-room/slice/{command}", f"A locked guest that exceeds memory.max of the slice by {means} returns home",
         partial(outgrow_slice, command), unequal=True, slow=command != "touch", debug=True)
     add(f"memory-room/outgrow/{command}", f"A guest that outgrows its node by {means} moves to a larger one",

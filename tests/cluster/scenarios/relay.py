@@ -10,6 +10,7 @@ from clustertest.scenario import add, scenario
 from fixtures.families import Counters
 from fixtures.faults import FAULT, arrivals, await_no_arrivals, points
 from fixtures.mappings import PROMPTLY
+from fixtures.room import MIB, started
 
 PROGRAMS = {"threads": ["group"], "family": ["family"], "both": ["group", "family"]}
 
@@ -166,3 +167,42 @@ for name, about in CORNERS.items():
         slow=name == "temporary-mask", debug=name == "member-killed")
 add("relay/temporary-mask-brief", CORNERS["temporary-mask"],
     functools.partial(corner, "temporary-mask", arguments=["3"]), nodes=3, cpus=2)
+
+
+RELAYED_MIB = 32
+
+
+def received_at_home(cluster):
+    return int(cluster[1].read("/sys/class/net/eth0/statistics/rx_bytes"))
+
+
+@scenario("relay/bypass", nodes=3, debug=True)
+def bypass(cluster):
+    """The memory of a large process bypasses home, unless the target cannot reach the source."""
+    with started(cluster, on=2) as job:
+        job.run(f"malloc {RELAYED_MIB}")
+        for target, is_direct in ((3, True), (2, False)):
+            if not is_direct:
+                cluster[target].write(FAULT, "arrive-collect")
+            before = received_at_home(cluster)
+            record = job.process.move(target)["migration"]
+            share = (received_at_home(cluster) - before) / (RELAYED_MIB * MIB)
+            job.check(f"home has received {share:.1%}", True, share < 0.02 if is_direct else share > 1)
+            job.check("all pages are counted", True, int(record["pages"]) >= RELAYED_MIB * 256)
+            job.run("verify")
+        job.finish()
+
+
+@scenario("relay/bypass-fails", nodes=3, slow=True, debug=True)
+def bypass_fails(cluster):
+    """A process stays on its node if either end of a direct transfer fails."""
+    with started(cluster, on=2) as job:
+        job.run(f"malloc {RELAYED_MIB}")
+        for node, point in ((2, "leave-copy"), (3, "arrive-copy"), (3, "arrive-install")):
+            cluster[node].write(FAULT, point)
+            job.check(point, "failed", job.process.try_move(3)["migration"]["result"])
+            job.expect_on(2)
+            job.run("verify")
+            await_no_arrivals(cluster[3], 60)
+        job.process.move(3)
+        job.finish()

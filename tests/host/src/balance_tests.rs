@@ -26,6 +26,7 @@ mod membership;
 mod programs;
 mod promise;
 mod room;
+mod shares;
 mod start;
 mod unprofitable;
 mod usher;

@@ -4,7 +4,8 @@
 //!
 //! Its value is a list of words separated by commas. `-NAME` removes a feature: the kernel turns
 //! off a feature that adds registers, and hides any other from `CPUID`. `v2`, `v3` and `v4` turn
-//! off the registers that are not part of that level of x86-64.
+//! off the registers that are not part of that level of x86-64. `guests` hides from each guest the
+//! features that its home node does not report.
 
 use super::{
     features::FeatureSet,
@@ -23,6 +24,8 @@ const LEVELS: [(&str, &[&str]); 3] = [
 pub struct IsaLevel {
     /// The features to turn off or to hide.
     pub removed: FeatureSet,
+    /// See [`Isa::filters`].
+    pub filters: bool,
     /// For tests: the node claims to hide features although its processor cannot trap `CPUID`.
     pub is_simulated: bool,
 }
@@ -34,6 +37,8 @@ impl IsaLevel {
         for word in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
             if let Some(removed) = removed_by(word) {
                 level.removed = level.removed.union(removed);
+            } else if word.eq_ignore_ascii_case("guests") {
+                level.filters = true;
             } else if word == "simulate" {
                 level.is_simulated = true;
             } else {
@@ -52,6 +57,7 @@ impl IsaLevel {
             hidden: has.common(self.removed),
             avx512_offset: keep(FeatureSet::AVX512F, isa.avx512_offset),
             pkru_offset: keep(FeatureSet::PKU, isa.pkru_offset),
+            filters: self.filters,
         }
     }
 }

@@ -19,11 +19,15 @@ pub const STANDARD_SPEED: u32 = 10_000;
 /// One process that always wants to run, in hundredths.
 pub const PROCESS: u32 = 100;
 
+/// Hundredths of its time that a process loses on a sibling thread or an efficiency core.
+const SLOW_LOSS: u32 = 60;
+
 /// The processors of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Processors {
     count: NonZeroU16,
     speed: NonZeroU32,
+    slow: u16,
 }
 
 impl Processors {
@@ -37,7 +41,24 @@ impl Processors {
             Some(speed) => speed,
             None => NonZeroU32::MIN,
         };
-        Self { count, speed }
+        Self {
+            count,
+            speed,
+            slow: 0,
+        }
+    }
+
+    /// Returns these processors, of which `slow` are sibling threads or efficiency cores.
+    pub fn with_slow(self, slow: u16) -> Self {
+        Self {
+            slow: slow.min(self.count()),
+            ..self
+        }
+    }
+
+    /// Returns the number of processors that the scheduler uses only when all others are busy.
+    pub const fn slow(self) -> u16 {
+        self.slow
     }
 
     /// How many there are.
@@ -58,13 +79,18 @@ impl Processors {
     /// The load that one more process would find on the least loaded processor, when so much is running.
     ///
     /// A node with four processors is four machines: four processes load each with one, and a fifth process then
-    /// finds one before it. Between whole numbers of processes the load rises in proportion.
+    /// finds one before it. Between whole numbers of processes the load rises in proportion. A process that
+    /// gets a slow processor loses as much as if it found a part of another one there.
     pub fn found(self, running: u32) -> u32 {
         let count = NonZeroU32::from(self.count);
         let whole = running / PROCESS / count * PROCESS;
         let begun = running - whole * count.get();
         let last = PROCESS * (count.get() - 1);
-        self.relative(whole + begun.saturating_sub(last), NonZeroU16::MIN)
+        let fast = u32::from(self.count() - self.slow) * PROCESS;
+        let beyond = running.saturating_add(PROCESS).saturating_sub(fast);
+        let loss = beyond.min(PROCESS) * SLOW_LOSS / PROCESS;
+        let found = whole + begun.saturating_sub(last);
+        self.relative(found.max(loss), NonZeroU16::MIN)
     }
 
     /// Returns the processes that run on each processor, whatever its speed.

@@ -20,6 +20,7 @@ fn set(names: &str) -> FeatureSet {
 
 fn isa(has: &str, hidden: &str) -> Isa {
     Isa {
+        filters: false,
         has: set(has),
         hidden: set(hidden),
         ..Isa::NONE

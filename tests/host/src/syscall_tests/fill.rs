@@ -12,13 +12,19 @@ fn range(name: &str, args: [u64; 4]) -> Option<(Option<u64>, u64)> {
 
 #[test]
 fn reads_fill_their_buffers() {
-    for name in ["read", "pread64", "recvfrom"] {
+    for name in ["read", "pread64"] {
         assert_eq!(range(name, [3, 0x1000, 9, 0]), Some((Some(0x1000), 9)));
     }
     assert_eq!(
         range("getrandom", [0x1000, 9, 0, 0]),
         Some((Some(0x1000), 9))
     );
+    let wait_all = 0x100;
+    assert_eq!(
+        range("recvfrom", [3, 0x1000, 9, wait_all]),
+        Some((Some(0x1000), 9))
+    );
+    assert_eq!(range("recvfrom", [3, 0x1000, 9, 0]), Some((None, 0)));
     assert_eq!(range("readv", [3, 0x1000, 9, 0]), Some((None, 0)));
     assert_eq!(range("write", [3, 0x1000, 9, 0]), None);
 }

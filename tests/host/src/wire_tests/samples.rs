@@ -13,7 +13,7 @@ const OWNER: SandboxOwner = SandboxOwner {
     descriptor: 2,
 };
 use crate::wire::{
-    Code, Flags, Kind, List, PAGE, Records, Table,
+    Code, Flags, Kind, List, PAGE, Records, Table, bypass,
     call::{
         Call, CallFlag, CallTotals, Handover, LookupScope, MemoryUsage, Reply, ReplyFlag,
         ResourceLimits,
@@ -27,7 +27,7 @@ use crate::wire::{
         SandboxState, SharedSignals, SocketRequest, Subscribe,
     },
     codec::decode,
-    control::{Free, HostName, Leave, Ping, Pong},
+    control::{Free, HostName, Leave, Ping, Pong, Sleep, SleepNoted},
     direct::{Declined, DirectAccess, DirectFile, Redirect, Transferred},
     files::{Cancel, Operation, OperationFlag, Outcome},
     gossip::{Gossip, GossipFlag},
@@ -38,11 +38,11 @@ use crate::wire::{
     journal::{Journal, Writes},
     life::{
         Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
-        Stale, Starved, Usage,
+        Stale, Usage,
     },
     pages::{
         Bytes, CancelMemory, Done, EvictRefused, Fetch, FetchFile, FetchShared, FileRef, NoPage,
-        NoPageCause, Pages, Peek, Poke, Terminate, UsageRequest, Zeros,
+        NoPageCause, Pages, Peek, Poke, SetClocks, Terminate, UsageRequest, Zeros,
     },
     prepare::{
         Abort, Allocate, Clock, ClockRequest, Commit, Committed, EarlyJoin, Join, Prepare,
@@ -104,6 +104,7 @@ fn isa() -> crate::wire::gossip::IsaRecord {
         has: array(0x30),
         hidden: array(0x40),
         avx512_offset: 0x4c4d,
+        filters: 1,
         pkru_offset: 0x4e4f,
     }
 }
@@ -118,7 +119,7 @@ pub(super) fn payload(kind: Kind) -> Vec<u8> {
         Kind::HostName => encode(&HostName::new(b"node-1.example").unwrap()),
         Kind::Gossip => encode(&Gossip {
             flags: GossipFlag::Ask.into(),
-            vectors: Records::new(&count(9, 248)).unwrap(),
+            vectors: Records::new(&count(9, 328)).unwrap(),
         }),
         Kind::Prepare => encode(&Prepare {
             kernel: array(0x10),
@@ -369,6 +370,7 @@ fn recall(kind: Kind) -> Vec<u8> {
             major_faults: 11,
             running: 1,
             asleep: 1,
+            clocks_stopped: 1,
             totals: CallTotals {
                 local_calls: 12,
                 overhead_ns: 13,
@@ -379,13 +381,42 @@ fn recall(kind: Kind) -> Vec<u8> {
             why: Reason::Expel.into(),
             needed: 1,
         }),
-        Kind::Starved => encode(&Starved {}),
         Kind::Fault => encode(&Fault {
             info: array(0x30),
             cpu_ns: 10,
             trap: 11,
             error: 12,
             address: 13,
+        }),
+        _ => bypass_and_sleep(kind),
+    }
+}
+
+/// The samples of a direct transfer, and of the sleep of a home node.
+fn bypass_and_sleep(kind: Kind) -> Vec<u8> {
+    match kind {
+        Kind::Lend => encode(&bypass::Lend {
+            ticket: [1; 16],
+            target: 3,
+        }),
+        Kind::Collect => encode(&bypass::Collect {
+            ticket: [1; 16],
+            source: 2,
+        }),
+        Kind::Redeem => encode(&bypass::Redeem { ticket: [1; 16] }),
+        Kind::Collected => encode(&bypass::Collected {
+            pages: 5,
+            state: bypass::CollectState::Complete.into(),
+        }),
+        Kind::Sleep => encode(&Sleep { epoch: 3 }),
+        Kind::SleepNoted => encode(&SleepNoted { epoch: 3 }),
+        Kind::SetClocks => encode(&SetClocks {
+            ahead: Clock {
+                monotonic: -1,
+                boottime: 2,
+                realtime: 3,
+            },
+            epoch: 4,
         }),
         _ => memory_and_files(kind),
     }

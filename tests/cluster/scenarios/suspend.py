@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: GPL-2.0-only
+"""A home node suspends to RAM, and its processes on other nodes outlast that."""
+
+import contextlib
+import signal
+import time
+from functools import partial
+
+from clustertest.failed import expect
+from clustertest.kit import probe
+from clustertest.patience import LONG, until
+from clustertest.scenario import add, scenario
+from fixtures.faults import SHORT, restore, shortened
+from fixtures.integrity import finish
+from fixtures.members import ADMIN, SOON, about, switched
+from fixtures.room import guest_pid
+
+HOME, AWAY = 1, 2
+ALARM = "/sys/class/rtc/rtc0/wakealarm"
+
+
+@contextlib.contextmanager
+def guests(cluster):
+    """Provide two guests of an ordinary user: one reads its clocks, and one uses a pipe."""
+    user = cluster[HOME].user
+    with user.start([probe("suspend")]) as clocks, user.start([probe("pipe")]) as pipe:
+        for job in (clocks, pipe):
+            job.ready()
+            job.move(AWAY)
+        yield clocks, pipe
+
+
+def expect_unmoved(*jobs):
+    for job in jobs:
+        job.alive()
+        expect("node and migrations", (str(AWAY), "1"), (job.where(), job.proc("nmigs")), HOME, job.command)
+
+
+def cpu_ticks(node, guest):
+    return int(node.read(f"/proc/{guest}/stat").rpartition(")")[2].split()[11])
+
+
+def suspended(seconds, cluster):
+    home, away = cluster[HOME], cluster[AWAY]
+    with guests(cluster) as (clocks, pipe):
+        guest = guest_pid(away, clocks.pid)
+        with home.start(["sh", "-ec", f"echo +{seconds} > {ALARM}; echo mem > /sys/power/state"]) as sleep:
+            away.until(about(HOME, "asleep"), "^1$", SOON)
+            ticks = cpu_ticks(away, guest)
+            until(lambda: "the guest does not compute", lambda: cpu_ticks(away, guest) > ticks + 50)
+            away.until(about(HOME, "asleep"), "^0$", seconds + LONG)
+            expect("exit status of the suspend", 0, sleep.finish()["status"], HOME)
+        expect_unmoved(clocks, pipe)
+        clocks.move("home")
+        finish(pipe)
+        (slept,) = finish(clocks)
+        expect(f"{slept} s of sleep exceed the silence limit", True, int(slept) > SHORT, HOME)
+    cluster.whole()
+
+
+add("suspend/short", "Guests outlast a suspend of their home, and their clocks follow it",
+    partial(shortened, partial(suspended, 2 * SHORT)), idle=True, debug=True)
+add("suspend/five-minutes", "Guests outlast a suspend of five minutes", partial(suspended, 300), idle=True, long=True)
+
+
+@contextlib.contextmanager
+def announced(cluster):
+    """Let the home node announce a sleep and lose its network, as before NetworkManager suspends it."""
+    cluster[HOME].write(ADMIN + "sleep", "1")
+    cluster.cut(HOME)
+    try:
+        yield
+    finally:
+        cluster[HOME].write(ADMIN + "sleep", "0")
+        restore(cluster, "cut", HOME)
+
+
+def outlast_silence(node):
+    """Wait until a node has not heard from the home node for longer than the silence limit."""
+    until(lambda: "the home node is not silent", lambda: int(node.read(about(HOME, "age"))) > 2000 * SHORT)
+
+
+def elsewhere(cluster):
+    home = cluster[HOME]
+    try:
+        with guests(cluster) as jobs:
+            with announced(cluster):
+                home.shell("ip -4 address flush dev eth0")
+                outlast_silence(cluster[AWAY])
+                home.shell("ip address add 10.1.0.101/24 brd + dev eth0")
+            expect_unmoved(*jobs)
+            for job in jobs:
+                finish(job)
+    finally:
+        home.shell("ip -4 address flush dev eth0; ip address add 10.1.0.1/24 brd + dev eth0")
+    for node in cluster.nodes.values():
+        node.until(about(HOME, "address"), r"^10\.1\.0\.1$", SOON)
+    cluster.whole(SOON)
+
+
+add("suspend/elsewhere", "Guests continue when their home wakes at another address",
+    partial(shortened, elsewhere), idle=True, slow=True, debug=True)
+
+
+def limited(cluster):
+    with switched(cluster[AWAY], maxsleep=SHORT), guests(cluster) as jobs:
+        start = time.monotonic()
+        with announced(cluster):
+            until(lambda: f"guests {cluster[AWAY].guests()}", lambda: not cluster[AWAY].guests())
+            expect("the guests have waited", True, time.monotonic() - start >= SHORT, AWAY)
+        for job in jobs:
+            expect("exit status", -signal.SIGKILL, job.finish(LONG)["status"], HOME, job.command)
+
+
+add("suspend/limited", "maxsleep ends the guests of a home that sleeps for longer",
+    partial(shortened, limited), idle=True, slow=True)
+
+
+@scenario("suspend/cancelled", slow=True)
+def cancelled(cluster):
+    """A sleep that is announced and then withdrawn does not disturb the guests."""
+    with guests(cluster) as jobs:
+        for _ in range(5):
+            for state in ("1", "0"):
+                cluster[HOME].write(ADMIN + "sleep", state)
+                cluster[AWAY].until(about(HOME, "asleep"), f"^{state}$", SOON)
+                expect_unmoved(*jobs)
+        for job in jobs:
+            finish(job)
