@@ -104,3 +104,20 @@ mod tests {
         assert_eq!(tries, 1);
     }
 }
+
+/// Runs `wait` with `deadline`, and after a timeout again for as long as `is_patient` holds.
+pub(crate) fn extended<T>(
+    mut deadline: Deadline,
+    is_patient: impl Fn() -> bool,
+    mut wait: impl FnMut(Deadline) -> Result<T>,
+) -> Result<T> {
+    /// Milliseconds of each further wait.
+    const STEP_MS: u32 = 10_000;
+
+    loop {
+        match wait(deadline) {
+            Err(_) if deadline.is_over() && is_patient() => deadline = Deadline::ms(STEP_MS),
+            result => return result,
+        }
+    }
+}

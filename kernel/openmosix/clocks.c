@@ -106,6 +106,24 @@ s64 openmosix_realtime_ahead(void)
 	return offset->sec * NSEC_PER_SEC + offset->nsec;
 }
 
+/**
+ * openmosix_clock_epoch - identify the offsets of the current guest's steady clocks
+ *
+ * Return: a number that changes with them, or -1 while the clocks are stopped.
+ */
+s64 openmosix_clock_epoch(void)
+{
+	struct time_namespace *ns = current->nsproxy->time_ns;
+
+	if (ns == &init_time_ns)
+		return 0;
+	if (openmosix_is_home_clock(vdso_clocks(ns), CLOCK_MONOTONIC))
+		return -1;
+	/* Pairs with set_home_clocks(). */
+	smp_rmb();
+	return READ_ONCE(EPOCH(vdso_clocks(ns)));
+}
+
 /* Get the namespace of a guest, or NULL if the task has exited. */
 static struct time_namespace *get_guest_ns(struct task_struct *task)
 {

@@ -11,6 +11,36 @@
 
 #include "../futex/futex.h"
 
+static long futex_until(const u64 *args, ktime_t end)
+{
+	end = max(end, 0);
+	return do_futex(u64_to_user_ptr(args[0]), args[1], args[2], &end, u64_to_user_ptr(args[4]),
+			args[3], args[5]);
+}
+
+/*
+ * Wait with a timeout on CLOCK_MONOTONIC, which stops while the home node sleeps. A relative
+ * timeout begins again after such a sleep.
+ */
+static long futex_monotonic(const u64 *args, ktime_t time, bool is_relative)
+{
+	s64 epoch;
+	ktime_t end;
+	long ret;
+
+	do {
+		epoch = openmosix_clock_epoch();
+		if (epoch < 0)
+			end = ktime_get() + NSEC_PER_SEC;
+		else if (is_relative)
+			end = ktime_add_safe(ktime_get(), time);
+		else
+			end = timens_ktime_to_host(CLOCK_MONOTONIC, time);
+		ret = futex_until(args, end);
+	} while (ret == -ETIMEDOUT && (epoch < 0 || epoch != openmosix_clock_epoch()));
+	return ret;
+}
+
 /**
  * openmosix_futex - run futex() in the current guest
  * @args: its six arguments
@@ -34,14 +64,12 @@ long openmosix_futex(const u64 *args, u64 waited)
 
 	end = timespec64_to_ktime(time);
 	if (cmd == FUTEX_WAIT)
-		end = ktime_add_safe(ktime_get(), end - min_t(u64, end, waited));
-	else if (cmd != FUTEX_LOCK_PI && !(op & FUTEX_CLOCK_REALTIME))
-		end = timens_ktime_to_host(CLOCK_MONOTONIC, end);
-	else if (check_sub_overflow(end, openmosix_realtime_ahead(), &end))
+		return futex_monotonic(args, end - min_t(u64, end, waited), true);
+	if (cmd != FUTEX_LOCK_PI && !(op & FUTEX_CLOCK_REALTIME))
+		return futex_monotonic(args, end, false);
+	if (check_sub_overflow(end, openmosix_realtime_ahead(), &end))
 		end = KTIME_MAX;
-	end = max(end, 0);
-	return do_futex(u64_to_user_ptr(args[0]), op, args[2], &end, u64_to_user_ptr(args[4]),
-			args[3], args[5]);
+	return futex_until(args, end);
 }
 
 /**

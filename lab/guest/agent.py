@@ -7,8 +7,10 @@ network, and does nothing unless asked.
 
 import glob
 import os
+import select
 import selectors
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
@@ -17,15 +19,40 @@ import frame  # noqa: E402
 from session import Session, stay  # noqa: E402
 
 PORT = "org.openmosix.lab"
+DRIVER = "/sys/bus/virtio/drivers/virtio_console/"
 
 
-def open_port():
-    """The channel to the host: found by name, as nobody made links in /dev."""
+def find_port():
+    """The device of the channel to the host, or None: found by name, as nobody made links in /dev."""
     for path in glob.glob("/sys/class/virtio-ports/*/name"):
         with open(path) as file:
             if file.read().strip() == PORT:
-                return os.open("/dev/" + path.split("/")[-2], os.O_RDWR | os.O_CLOEXEC)
+                return "/dev/" + path.split("/")[-2]
+    return None
+
+
+def is_hung_up(port):
+    """Return whether the kernel takes the host's end of the port for closed."""
+    poll = select.poll()
+    poll.register(port, 0)
+    return bool(poll.poll(0))
+
+
+def open_port():
+    """Open the channel to the host. A device that has just been bound takes a moment to announce it."""
+    for _ in range(6000):
+        if path := find_port():
+            return os.open(path, os.O_RDWR | os.O_CLOEXEC)
+        time.sleep(0.01)
     raise SystemExit("agent: no port " + PORT)
+
+
+def rebind():
+    """Probe the port's device anew. After a suspend, QEMU reports the port as open before the kernel listens."""
+    for device in glob.glob(DRIVER + "virtio*"):
+        for action in ("unbind", "bind"):
+            with open(DRIVER + action, "w") as file:
+                file.write(os.path.basename(device))
 
 
 class Agent:
@@ -35,6 +62,7 @@ class Agent:
         self.port = port
         self.selector = selectors.DefaultSelector()
         self.sessions = {}
+        self.parser = frame.Parser()
 
     def send(self, session, kind, body=b""):
         """Send a frame.  The host always reads, so this may block, but not for long."""
@@ -55,22 +83,35 @@ class Agent:
         elif number in self.sessions:  # else: it has just ended
             self.sessions[number].take(kind, body)
 
+    def receive(self):
+        """Dispatch the frames that have arrived."""
+        for number, kind, body in self.parser.feed(os.read(self.port, frame.CHUNK)):
+            self.dispatch(number, kind, body)
+
+    def reconnect(self):
+        """Continue after a suspend. Frames that the host has sent meanwhile are lost."""
+        self.selector.unregister(self.port)
+        os.close(self.port)
+        rebind()
+        self.port, self.parser = open_port(), frame.Parser()
+        self.selector.register(self.port, selectors.EVENT_READ, self.receive)
+        # The host may be waiting for this reply. The write blocks until the port is open at both ends.
+        self.dispatch(0, frame.CLOCK, b"")
+        print("agent: reconnected", flush=True)
+
     def run(self):
         """Serve for ever, from here: without the agent the node is lost."""
         self.held = stay()
         # Answer promptly on a busy node. Commands get the default priority.
         os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
         os.setpriority(os.PRIO_PROCESS, 0, -10)
-        parser = frame.Parser()
-
-        def receive():
-            for number, kind, body in parser.feed(os.read(self.port, frame.CHUNK)):
-                self.dispatch(number, kind, body)
-
-        self.selector.register(self.port, selectors.EVENT_READ, receive)
+        self.selector.register(self.port, selectors.EVENT_READ, self.receive)
         self.send(0, frame.HELLO)
         while True:
             ready = self.selector.select(1 if any(s.at_end_of_input() for s in self.sessions.values()) else None)
+            if is_hung_up(self.port):
+                self.reconnect()
+                continue
             if not ready:
                 for session in list(self.sessions.values()):
                     if session.at_end_of_input():

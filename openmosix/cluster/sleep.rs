@@ -106,6 +106,11 @@ pub(crate) fn epoch_of(node: NodeId) -> u32 {
     config::peer(node).map_or(0, |peer| peer.sleep.epoch.load(Relaxed))
 }
 
+/// Returns whether a node is connected, and knows of this node's last sleep or wake-up.
+pub(crate) fn is_in_touch(node: NodeId) -> bool {
+    config::peer(node).is_some_and(|peer| peer.is_up() && !peer.sleep.is_behind())
+}
+
 /// Tells all nodes that this one goes to sleep, or has woken.
 ///
 /// # Errors

@@ -93,8 +93,9 @@ impl Deputy {
         }
         // Several threads return home instead, if they can.
         let is_threaded = process.threads().count() > 1;
-        if !(is_threaded && process.fits_home()) && self.files.take() {
-            self.send_taken()?;
+        let is_due = self.files.has_events() || self.files.is_open();
+        if is_due && !(is_threaded && process.fits_home()) {
+            self.take_events()?;
         }
         let takes = self.files.takes();
         if replace(&mut self.state.lock().files.takes, takes) == takes || !is_threaded {
@@ -116,8 +117,13 @@ impl Deputy {
         self.stream.send(0, &stale)
     }
 
-    /// Sends the ranges that the last [`FileWatch::take`] has found stale.
-    fn send_taken(&self) -> Result {
+    /// Takes the events, and sends the ranges that they have made stale.
+    fn take_events(&self) -> Result {
+        // This fails only if the process is killed, and then needs no more pages.
+        let alone = (self.pages.invalidating).enter(Wait::Killable, Deadline::NEVER);
+        if alone.is_err() || !self.files.take() {
+            return Ok(());
+        }
         let mut needs_home = false;
         self.each_area(|area| {
             needs_home |= area.stay != 0;

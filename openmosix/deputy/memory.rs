@@ -97,6 +97,9 @@ pub(crate) struct PageStream {
     /// Held while pages of the guest are installed at home, or returned.
     #[pin]
     pub(super) copying: KillableMutex<()>,
+    /// Held while a deputy takes the events of the mapped files, and sends their effects.
+    #[pin]
+    pub(super) invalidating: KillableMutex<()>,
     /// The temporary copies in the home address space, which all deputies share.
     #[pin]
     pub(super) copies: Mutex<PageCopies>,
@@ -126,6 +129,7 @@ impl PageStream {
                 last <- new_killable_mutex!(0, "PageStream::last"),
                 is_over: Atomic::new(false),
                 copying <- new_killable_mutex!((), "PageStream::copying"),
+                invalidating <- new_killable_mutex!((), "PageStream::invalidating"),
                 copies <- new_mutex!(PageCopies::new(), "PageStream::copies"),
                 failed_returns: FailedReturns::new(),
                 size: GuestSize::new(),
@@ -191,19 +195,40 @@ impl PageStream {
         deadline: Deadline,
         message: &M,
     ) -> Result<ReplyFrame<M::Reply>> {
-        let mut last = self.last.enter(Wait::Killable, deadline)?;
+        self.exchange(deadline, || false, message)
+    }
+
+    /// Like [`Self::request`], for a request whose failure kills the process. It outlasts a sleep of
+    /// this node.
+    fn insist<'a, M: RequestMessage<'a>>(
+        &self,
+        deadline: Deadline,
+        message: &M,
+    ) -> Result<ReplyFrame<M::Reply>> {
+        self.exchange(deadline, || self.stream.connection().is_patient(), message)
+    }
+
+    fn exchange<'a, M: RequestMessage<'a>>(
+        &self,
+        deadline: Deadline,
+        is_patient: impl Fn() -> bool,
+        message: &M,
+    ) -> Result<ReplyFrame<M::Reply>> {
+        let enter = |deadline| self.last.enter(Wait::Killable, deadline);
+        let mut last = retry::extended(deadline, &is_patient, enter)?;
         if self.is_over() {
             return Err(ECONNRESET);
         }
         *last += 1;
         self.stream.send(*last, message)?;
         loop {
-            let frame = self.stream.recv(Wait::Killable, deadline)?;
+            let recv = |deadline| self.stream.recv(Wait::Killable, deadline);
+            let frame = retry::extended(deadline, &is_patient, recv)?;
             // Skip late replies to abandoned requests.
             if frame.seq() == *last {
                 return Ok(ReplyFrame::new(frame));
             }
-            if deadline.is_over() {
+            if deadline.is_over() && !is_patient() {
                 return Err(ETIMEDOUT);
             }
         }
@@ -223,7 +248,7 @@ impl PageStream {
             addr,
             count: count as u64,
         };
-        let frame = self.request(deadline, &fetch)?;
+        let frame = self.insist(deadline, &fetch)?;
         let valid = 1..=count;
         if frame.kind() == Kind::Pages {
             let got = frame.read()?.count();
@@ -253,7 +278,7 @@ impl PageStream {
             end: range.end,
             touched: u64::from(extent == Extent::Touched),
         };
-        let frame = self.request(Deadline::ms(IMAGE_STALLS_MS), &fetch)?;
+        let frame = self.insist(Deadline::ms(IMAGE_STALLS_MS), &fetch)?;
         match frame.kind() {
             Kind::Pages => Ok(Some(frame.into_frame())),
             Kind::Done => Ok(None),
@@ -264,7 +289,7 @@ impl PageStream {
 
     /// Ends the guest, and waits until none of its threads can change memory.
     pub(super) fn terminate(&self) -> Result {
-        let done = self.request(Deadline::ms(IMAGE_STALLS_MS), &pages::Terminate {})?;
+        let done = self.insist(Deadline::ms(IMAGE_STALLS_MS), &pages::Terminate {})?;
         done.read().map(drop)
     }
 
@@ -281,7 +306,7 @@ impl PageStream {
         let poke = pages::Poke {
             changes: Changes::new(changes)?,
         };
-        let done = self.request(Deadline::ms(PEER_TIMEOUT_MS), &poke)?;
+        let done = self.insist(Deadline::ms(PEER_TIMEOUT_MS), &poke)?;
         done.read().map(|_| ())
     }
 

@@ -368,13 +368,15 @@ impl<'a> ImageReader<'a> {
                 .deputy
                 .stream
                 .recv_part(Deadline::ms(limits::IMAGE_PART_MS));
-            if received.as_ref().is_ok_and(|frame| self.advances(frame)) {
+            let is_patient = self.deputy.stream.connection().is_patient();
+            if received.as_ref().is_ok_and(|frame| self.advances(frame)) || is_patient {
                 self.stalls = Deadline::ms(limits::IMAGE_STALLS_MS);
             } else if self.stalls.is_over() {
                 return Err(ETIMEDOUT);
             }
             match received {
-                Err(error) if error == ETIMEDOUT && self.deputy.node_responds() => {}
+                Err(error) if error == ETIMEDOUT && (is_patient || self.deputy.node_responds()) => {
+                }
                 // The guest is already leaving the node that wants to evict it.
                 Ok(frame) if frame.kind() == Kind::Evict => self.is_evicted = true,
                 received => return received,

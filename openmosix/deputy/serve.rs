@@ -151,6 +151,9 @@ impl<'a> ReceiveLoop<'a> {
             let Some(frame) = deputy.boost.during_wait(|| self.receive(wait))? else {
                 continue;
             };
+            if self.nested.is_none() {
+                deputy.await_wake_up();
+            }
             match wait.use_of(frame.kind()) {
                 FrameUse::Handle => {
                     if let Some(end) = self.handle(wait, frame)? {
@@ -274,7 +277,7 @@ impl<'a> ReceiveLoop<'a> {
                 received.map_or(Ok(()), |frame| self.keep_writes(frame))?;
                 self.die_if_killed().and(Err(EINTR))
             }
-            Err(error) if error == ETIMEDOUT && deputy.stream.connection().is_dormant() => {
+            Err(error) if error == ETIMEDOUT && deputy.stream.connection().is_patient() => {
                 self.limit = None;
                 Ok(None)
             }

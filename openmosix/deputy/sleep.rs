@@ -12,6 +12,13 @@ use crate::{
         self,
         ClockBase, //
     },
+    sys::{
+        clocks,
+        wait::{
+            poll_until,
+            Deadline, //
+        },
+    },
     wire::{
         pages::SetClocks,
         prepare::{
@@ -25,10 +32,27 @@ use kernel::{
     sync::atomic::Relaxed, //
 };
 
+/// The maximum milliseconds between checks for the end of a sleep.
+const WAKE_UP_POLL_MS: u32 = 250;
+
 impl Deputy {
     /// Returns whether this node has slept, and has not reached the guest's node since.
     pub(super) fn awaits_network(&self) -> bool {
-        self.stream.connection().is_dormant() && !cluster::is_up(self.node)
+        self.stream.connection().is_dormant() && !sleep::is_in_touch(self.node)
+    }
+
+    /// Waits from the announcement of a sleep until the network is back, so that neither interrupts
+    /// the work for the guest's next frame. Only a fatal signal or `bring` ends the wait earlier.
+    #[inline(never)]
+    pub(super) fn await_wake_up(&self) {
+        let is_asleep = || sleep::is_asleep(sleep::epoch()) && !cluster::settings().bring;
+        let is_over = || {
+            clocks::freeze_for_sleep();
+            !self.stream.connection().is_dormant() || !(is_asleep() || self.awaits_network())
+        };
+        if self.stream.connection().is_dormant() {
+            let _ = poll_until(Deadline::NEVER, WAKE_UP_POLL_MS, is_over);
+        }
     }
 
     /// Gives the guest new clock offsets if its clocks `are_stopped`, if this node has slept

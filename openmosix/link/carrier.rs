@@ -465,13 +465,31 @@ impl Carrier {
         self.is_dormant.load(Relaxed)
     }
 
-    /// Ends the connection if its next socket is overdue. No task need be waiting for that one.
-    pub(super) fn expire(&self) {
+    /// Returns whether silence is no loss now, because the home node sleeps or has only just woken.
+    pub(super) fn is_patient(&self) -> bool {
+        !self.state.lock().patience.is_over()
+    }
+
+    /// Returns whether a new socket has to wait for the control connection. After a sleep the
+    /// network may be missing for hours.
+    pub(super) fn is_parked(&self) -> bool {
+        self.is_dormant() && !self.directory.is_up(self.peer)
+    }
+
+    /// Resumes a connection that a sleep has broken, or ends one whose next socket is overdue. No
+    /// task need be using it.
+    pub(super) fn review(self: &Arc<Self>) {
+        if self.calls && self.is_patient() {
+            self.goes_on(self.turn.load(Relaxed));
+        }
         let state = self.state.lock();
-        let is_overdue = state.phase == CarrierPhase::Broken && state.until.is_over();
+        let (phase, until) = (state.phase, state.until);
         drop(state);
-        if is_overdue {
-            self.cut();
+        match phase {
+            CarrierPhase::Broken if until.is_over() => self.cut(),
+            CarrierPhase::Broken if self.resume_requests.load(Relaxed) > 0 => {}
+            CarrierPhase::Broken if !self.is_parked() => self.call_again(),
+            _ => {}
         }
     }
 

@@ -543,6 +543,12 @@ impl Connection {
         self.carrier.is_dormant()
     }
 
+    /// Returns whether the connection is dormant, or has been so recently that it may not have been
+    /// resumed yet. A timeout then says nothing about the peer.
+    pub(crate) fn is_patient(&self) -> bool {
+        self.carrier.is_patient()
+    }
+
     /// Whether its keys have been in use for long: a day, or 100 GB.
     pub(crate) fn is_worn(&self) -> bool {
         self.carrier.is_worn()

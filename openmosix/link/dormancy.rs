@@ -30,8 +30,10 @@ pub(crate) enum ProcessHome {
     Peer(NodeId),
 }
 
-/// The dormant homes, and since when they are, in milliseconds since boot.
-static DORMANT: SetOnce<Pin<KBox<Mutex<KVec<(ProcessHome, u64)>>>>> = SetOnce::new();
+/// Dormant homes, and since when they are, in milliseconds since boot.
+type DormantHomes = KVec<(ProcessHome, u64)>;
+
+static DORMANT: SetOnce<Pin<KBox<Mutex<DormantHomes>>>> = SetOnce::new();
 
 /// Initializes this module.
 pub(super) fn start() -> Result {

@@ -21,7 +21,10 @@ use super::{
     Wait, //
 };
 use crate::{
-    sys::workqueue,
+    sys::{
+        clocks,
+        workqueue, //
+    },
     wire::{
         control::Free,
         id::NodeId,
@@ -55,6 +58,8 @@ const END_MS: u32 = 5_000;
 struct IdleConnection {
     connection: Arc<Connection>,
     since: Instant<Monotonic>,
+    /// See [`clocks::slept_ns`]. The monotonic clock does not show a sleep.
+    slept_ns: i64,
 }
 
 impl IdleConnection {
@@ -63,7 +68,8 @@ impl IdleConnection {
     }
 
     fn is_usable(&self) -> bool {
-        self.connection.is_open() && self.since.elapsed().as_millis() < IDLE_MS
+        let is_recent = self.since.elapsed().as_millis() < IDLE_MS;
+        self.connection.is_open() && is_recent && self.slept_ns == clocks::slept_ns()
     }
 
     /// Whether the other side has come to the end of the last use.
@@ -116,6 +122,7 @@ fn try_keep(stream: &Stream) -> bool {
     let idle = IdleConnection {
         connection: connection.clone(),
         since: Instant::now(),
+        slept_ns: clocks::slept_ns(),
     };
     list.lock().push(idle, GFP_KERNEL).is_ok()
 }

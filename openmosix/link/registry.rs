@@ -108,9 +108,11 @@ pub(crate) fn review() {
     let Some(registry) = REGISTRY.as_ref() else {
         return;
     };
-    for carrier in registry.connections.lock().iter() {
+    // A review asks the directory, whose lock does not nest inside this one.
+    let get = |at: usize| registry.connections.lock().get(at).cloned();
+    for carrier in (0..).map_while(get) {
         carrier.reroute(|(here, _)| is_local(here));
-        carrier.expire();
+        carrier.review();
     }
 }
 

@@ -72,7 +72,8 @@ fn serve_requests(carrier: &Arc<Carrier>) {
 
 fn call_until_answered(carrier: &Arc<Carrier>) {
     let is_final = |error| error == ENOENT || error == ENODATA || error == EPROTO;
-    let is_transient = |error| !is_final(error) && carrier.awaits_socket();
+    // Thousands of parked connections must not occupy the workers that find the peer.
+    let is_transient = |error| !is_final(error) && carrier.awaits_socket() && !carrier.is_parked();
     let called = retry::on_error(Deadline::NEVER, AGAIN_MS, is_transient, || call(carrier));
     if called.is_err_and(is_final) {
         carrier.cut();
@@ -82,8 +83,7 @@ fn call_until_answered(carrier: &Arc<Carrier>) {
 /// One attempt. `ENOENT`: there is no such connection any more.
 fn call(carrier: &Arc<Carrier>) -> Result {
     let token = *carrier.token().ok_or(ENOENT)?;
-    // After a sleep the network may be missing for hours. The control connection finds the peer.
-    if carrier.is_dormant() && !carrier.directory.is_up(carrier.peer()) {
+    if carrier.is_parked() {
         return Err(EHOSTUNREACH);
     }
     let deadline = Deadline::ms(ATTEMPT_MS);

@@ -89,7 +89,9 @@ impl Dialled {
     /// Connects to the node of `parent`. The guest is waiting, so this retries until `deadline`. If
     /// that node is lost, the parent is lost too.
     fn new(parent: &Deputy, deadline: Deadline) -> Result<Self> {
-        Self::to(parent.node(), parent.stream().epoch(), deadline)
+        let (node, stream) = (parent.node(), parent.stream());
+        let dial = |deadline| Self::to(node, stream.epoch(), deadline);
+        retry::extended(deadline, || stream.connection().is_patient(), dial)
     }
 
     fn to(node: NodeId, epoch: u32, deadline: Deadline) -> Result<Self> {

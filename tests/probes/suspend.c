@@ -2,12 +2,13 @@
 /*
  * The clocks of a program whose home node sleeps.
  *
- * One thread reads the steady clocks all the time, and one computes without any call. At the end
- * the probe prints the seconds that it has slept according to its clocks.
+ * One thread reads the steady clocks all the time, one computes without any call, and one waits with
+ * timeouts. At the end the probe prints the seconds that it has slept according to its clocks.
  */
 #include "probe.h"
 
 #include <pthread.h>
+#include <semaphore.h>
 
 #define SECOND (1000 * MILLISECOND)
 
@@ -30,6 +31,22 @@ static void *compute(void *unused)
 {
 	for (volatile unsigned long round = 0;; round++)
 		;
+	return unused;
+}
+
+static void *time_out(void *unused)
+{
+	sem_t never;
+
+	must(sem_init(&never, 0, 0));
+	for (;;) {
+		int64_t end = probe_now(CLOCK_MONOTONIC) + 2 * SECOND;
+		struct timespec time = { end / SECOND, end % SECOND };
+
+		while (sem_clockwait(&never, CLOCK_MONOTONIC, &time) && errno == EINTR)
+			;
+		expect(probe_now(CLOCK_MONOTONIC) >= end - SECOND / 10, "a timeout expired early");
+	}
 	return unused;
 }
 
@@ -56,6 +73,7 @@ int main(void)
 
 	expect(!pthread_create(&thread, NULL, read_clocks, NULL), "cannot create a thread");
 	expect(!pthread_create(&thread, NULL, compute, NULL), "cannot create a thread");
+	expect(!pthread_create(&thread, NULL, time_out, NULL), "cannot create a thread");
 	probe_ready();
 	while (probe_more()) {
 		int64_t first = uptime(), own = probe_now(CLOCK_BOOTTIME), last = uptime();

@@ -24,6 +24,7 @@ struct openmosix_offsets {
 /* kernel/openmosix/clocks.c */
 int openmosix_set_clocks(const struct openmosix_offsets *ahead);
 s64 openmosix_realtime_ahead(void);
+s64 openmosix_clock_epoch(void);
 void openmosix_stop_clocks(struct task_struct *task);
 bool openmosix_clocks_stopped(struct task_struct *task);
 int openmosix_restart_clocks(struct task_struct *task, const struct openmosix_offsets *ahead,

@@ -7,27 +7,43 @@ import time
 from functools import partial
 
 from clustertest.failed import expect
-from clustertest.kit import probe
+from clustertest.kit import probe, program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import add, scenario
 from fixtures.faults import SHORT, restore, shortened
 from fixtures.integrity import finish
-from fixtures.members import ADMIN, SOON, about, switched
+from fixtures.members import ADMIN, SOON, about, log_says, switched
 from fixtures.room import guest_pid
 
 HOME, AWAY = 1, 2
-ALARM = "/sys/class/rtc/rtc0/wakealarm"
+UNTIL_ALARM = program_text("suspend/until_alarm.py")
+STOP = "/tmp/stop"
+STARTS = f"echo started; until [ -e {STOP} ]; do /bin/true; done"
+WAITS = "echo started; read line; /bin/true"
 
 
 @contextlib.contextmanager
-def guests(cluster):
-    """Provide two guests of an ordinary user: one reads its clocks, and one uses a pipe."""
+def guests(cluster, status=0):
+    """Provide two guests of an ordinary user: one reads its clocks, and one uses a pipe.
+
+    Two shells must survive as well: one keeps starting programs, and one waits in a call.
+    """
     user = cluster[HOME].user
-    with user.start([probe("suspend")]) as clocks, user.start([probe("pipe")]) as pipe:
+    cluster[HOME].shell(f"rm -f {STOP}")
+    with (user.start([probe("suspend")]) as clocks, user.start([probe("pipe")]) as pipe,
+          user.start(["mosrun", f"-{AWAY}", "sh", "-ec", STARTS], tty=True) as starts,
+          user.start(["mosrun", f"-{AWAY}", "sh", "-ec", WAITS], tty=True) as waits):
         for job in (clocks, pipe):
             job.ready()
             job.move(AWAY)
+        for shell in (starts, waits):
+            shell.expect("started")
         yield clocks, pipe
+        if status == 0:
+            cluster[HOME].shell(f"touch {STOP}")
+            waits.type("\n")
+        for shell in (starts, waits):
+            expect("exit status", status, shell.finish()["status"], HOME, shell.command)
 
 
 def expect_unmoved(*jobs):
@@ -43,12 +59,13 @@ def cpu_ticks(node, guest):
 def suspended(seconds, cluster):
     home, away = cluster[HOME], cluster[AWAY]
     with guests(cluster) as (clocks, pipe):
-        guest = guest_pid(away, clocks.pid)
-        with home.start(["sh", "-ec", f"echo +{seconds} > {ALARM}; echo mem > /sys/power/state"]) as sleep:
+        guest, lines = guest_pid(away, clocks.pid), len(cluster.log(HOME).splitlines())
+        with home.start(["python3", "-c", UNTIL_ALARM, str(seconds)]) as sleep:
             away.until(about(HOME, "asleep"), "^1$", SOON)
             ticks = cpu_ticks(away, guest)
             until(lambda: "the guest does not compute", lambda: cpu_ticks(away, guest) > ticks + 50)
             away.until(about(HOME, "asleep"), "^0$", seconds + LONG)
+            log_says(cluster, HOME, "agent: reconnected", lines)
             expect("exit status of the suspend", 0, sleep.finish()["status"], HOME)
         expect_unmoved(clocks, pipe)
         clocks.move("home")
@@ -59,7 +76,7 @@ def suspended(seconds, cluster):
 
 
 add("suspend/short", "Guests outlast a suspend of their home, and their clocks follow it",
-    partial(shortened, partial(suspended, 2 * SHORT)), idle=True, debug=True)
+    partial(shortened, partial(suspended, 2 * SHORT)), idle=True, slow=True, debug=True)
 add("suspend/five-minutes", "Guests outlast a suspend of five minutes", partial(suspended, 300), idle=True, long=True)
 
 
@@ -103,7 +120,7 @@ add("suspend/elsewhere", "Guests continue when their home wakes at another addre
 
 
 def limited(cluster):
-    with switched(cluster[AWAY], maxsleep=SHORT), guests(cluster) as jobs:
+    with switched(cluster[AWAY], maxsleep=SHORT), guests(cluster, -signal.SIGKILL) as jobs:
         start = time.monotonic()
         with announced(cluster):
             until(lambda: f"guests {cluster[AWAY].guests()}", lambda: not cluster[AWAY].guests())
@@ -124,6 +141,6 @@ def cancelled(cluster):
             for state in ("1", "0"):
                 cluster[HOME].write(ADMIN + "sleep", state)
                 cluster[AWAY].until(about(HOME, "asleep"), f"^{state}$", SOON)
-                expect_unmoved(*jobs)
+            expect_unmoved(*jobs)
         for job in jobs:
             finish(job)
