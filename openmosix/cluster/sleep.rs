@@ -136,7 +136,10 @@ pub(crate) fn announce(is_now: bool) -> Result {
     if !is_now {
         return Ok(());
     }
-    let knows = |node| config::peer(node).is_some_and(|peer| !peer.sleep.is_behind());
+    // A node that has been out of reach since the last sleep still waits for its end.
+    let has_waited = |peer: &Peer| !peer.is_up() && is_asleep(peer.sleep.noted.load(Relaxed));
+    let is_informed = |peer: &Peer| !peer.sleep.is_behind() || has_waited(peer);
+    let knows = |node| config::peer(node).is_some_and(|peer| is_informed(&peer));
     let is_known = || dormancy::all_hosts(knows) == Ok(true);
     ignore_timeout(poll_until(Deadline::ms(NOTED_MS), 10, is_known))?;
     is_known().then_some(()).ok_or(ETIMEDOUT)

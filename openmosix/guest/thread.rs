@@ -75,6 +75,11 @@ pub(crate) struct GuestThread {
 }
 
 impl GuestThread {
+    /// Returns whether the home node sleeps or has only just woken, so that a timeout means nothing.
+    pub(crate) fn is_home_excused(&self) -> bool {
+        self.rpc.stream().connection().is_patient()
+    }
+
     /// Creates the state of the current task. `cpu` replaces the task's registers, if given.
     pub(crate) fn new(
         guest: Arc<Guest>,

@@ -352,7 +352,7 @@ impl Carrier {
                 self.state.lock().frames.counts.take_back();
                 return Err(error);
             }
-            Err(_) if !socket.is_connected() && self.goes_on(turn) => {}
+            Err(error) if self.survives(&socket, turn, error) => {}
             Err(error) => {
                 self.end();
                 return Err(error);
@@ -401,6 +401,16 @@ impl Carrier {
         state.frames.counts.receive();
         let is_possible = state.frames.confirm(header.received);
         is_possible.then_some(true).ok_or(EPROTO)
+    }
+
+    /// Returns whether the connection continues on another socket after `error` in the middle of a
+    /// frame. A sleep may outlast the deadline of that frame.
+    pub(super) fn survives(self: &Arc<Self>, socket: &Socket, turn: u32, error: Error) -> bool {
+        let is_stalled = error == ETIMEDOUT || error == ECONNRESET;
+        if is_stalled && socket.is_connected() && !socket.was_closed() && self.is_patient() {
+            socket.abort();
+        }
+        !socket.is_connected() && self.goes_on(turn)
     }
 
     /// A socket has failed: whether the connection goes on with another one.

@@ -448,7 +448,7 @@ impl Connection {
                     }
                 },
                 Err(error) if error == EINTR => return Err(error),
-                Err(_) if !socket.is_connected() && self.carrier.goes_on(turn) => {}
+                Err(error) if self.carrier.survives(&socket, turn, error) => {}
                 Err(error) => {
                     self.shutdown();
                     return Err(error);

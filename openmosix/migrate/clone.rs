@@ -229,8 +229,10 @@ pub(super) fn connect_to_deputy(
     let is_child = sys::task::is_process(&me);
     let (_, id) = sys::task::id(&me);
     let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
-    let stream = guest.threads().await_stream(id, deadline)?;
+    let await_stream = |deadline| guest.threads().await_stream(id, deadline);
+    let stream = retry::extended(deadline, || parent.is_home_excused(), await_stream)?;
     let rpc = HomeRpc::new(stream.clone())?;
+    let deadline = deadline.max(Deadline::ms(limits::ANSWER_MS));
     let pid = is_child
         .then(|| stream.recv_message(deadline, |forked: Forked| Ok(forked.pid)))
         .transpose()?;

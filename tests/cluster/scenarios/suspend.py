@@ -10,10 +10,10 @@ from clustertest.failed import expect
 from clustertest.kit import probe, program_text
 from clustertest.patience import LONG, until
 from clustertest.scenario import add, scenario
-from fixtures.faults import SHORT, restore, shortened
+from fixtures.faults import SHORT, SILENCE, restore, shortened
 from fixtures.integrity import finish
 from fixtures.members import ADMIN, SOON, about, log_says, switched
-from fixtures.room import guest_pid
+from fixtures.room import guest_pid, started
 
 HOME, AWAY = 1, 2
 UNTIL_ALARM = program_text("suspend/until_alarm.py")
@@ -144,3 +144,30 @@ def cancelled(cluster):
             expect_unmoved(*jobs)
         for job in jobs:
             finish(job)
+
+
+@scenario("suspend/mid-frame", idle=True, long=True)
+def mid_frame(cluster):
+    """A guest outlasts a sleep that begins in the middle of a frame, and a second one without a network."""
+    home, away = cluster[HOME], cluster[AWAY]
+
+    def received():
+        return int(away.read("/sys/class/net/eth0/statistics/rx_bytes"))
+
+    with started(cluster, on=AWAY) as job:
+        cluster.omlab("limit", AWAY, "--rate", "1mbit")
+        try:
+            before = received()
+            job.send("read 1")
+            # After four seconds the deadline of the frame precedes the timeout of its socket.
+            until(lambda: "no data arrives", lambda: received() > before + 550_000)
+            with announced(cluster):
+                until(lambda: "the home node is not silent",
+                      lambda: int(away.read(about(HOME, "age"))) > 1300 * SILENCE, 2 * SILENCE)
+                home.write(ADMIN + "sleep", "0")
+                home.write(ADMIN + "sleep", "1")
+        finally:
+            cluster.omlab("limit", AWAY)
+        job.check("the result of the read", "ok", job.reply())
+        job.expect_on(AWAY)
+        job.finish()
