@@ -55,8 +55,10 @@ points! {
     ArrivePrepare = "arrive-prepare";
     /// Step 2 at the target: memory arrives.
     ArriveCopy = "arrive-copy";
-    /// Step 2 at the target: it connects to the node that has the memory.
-    ArriveCollect = "arrive-collect";
+    /// The receiver of memory opens its lanes.
+    OpenLanes = "open-lanes";
+    /// A frame arrives on a lane.
+    Lane = "lane";
     /// Step 2 at the target: the image is installed.
     ArriveInstall = "arrive-install";
     /// Step 4 at the target, before it takes ownership of the process.

@@ -278,6 +278,7 @@ pub(crate) unsafe extern "C" fn __openmosix_fault(
         {
             0
         }
+        None if crate::image::loan::is_reader(fault.mm()) => 0,
         // A uprobe is installed only in the copy at home, and makes the process return there.
         _ if fault.is_probe() => 0,
         // The memory belongs to another process, which must return home first.

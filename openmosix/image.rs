@@ -15,6 +15,8 @@
 
 pub(crate) mod cpu;
 pub(crate) mod guards;
+pub(crate) mod lanes;
+pub(crate) mod loan;
 pub(crate) mod memory;
 pub(crate) mod signals;
 pub(crate) mod task;

@@ -120,6 +120,7 @@ fn start() -> Result {
     cluster::start()?;
     link::start()?;
     process::clock::start()?;
+    image::loan::start()?;
     migrate::arrive::leader::start()?;
     migrate::depart::family::start()?;
     deputy::table::start()?;

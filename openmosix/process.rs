@@ -221,6 +221,9 @@ impl Process {
         if self.destination().is_some() {
             self.cooldown.clear();
             self.kick();
+        } else if self.node() != 0 {
+            // The deputy of a sleeping thread may have stopped polling.
+            task::kick(&self.leader());
         }
     }
 

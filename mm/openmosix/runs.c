@@ -166,6 +166,9 @@ long openmosix_next_run(struct mm_struct *mm, unsigned long *addr, unsigned long
 			break;
 	}
 	mmap_read_unlock(mm);
+	/* The OOM reaper has freed pages, which the walk would take for untouched. */
+	if (mm_flags_test(MMF_UNSTABLE, mm))
+		return -ESRCH;
 	if (ret < 0)
 		return ret;
 	*addr = run.start;

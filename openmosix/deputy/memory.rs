@@ -345,19 +345,27 @@ impl PageStream {
     /// Returns the resource usage of `thread` on the guest's node, and updates its nice value
     /// there.
     pub(crate) fn usage(&self, thread: &Task) -> Result<Usage> {
-        self.usage_of(Deadline::ms(REMOTE_ACCESS_MS), thread)
+        self.usage_of(Deadline::ms(REMOTE_ACCESS_MS), thread, false)
     }
 
     /// Like [`Self::usage`], for the current thread and with a deadline.
     pub(super) fn usage_by(&self, deadline: Deadline) -> Result<Usage> {
-        self.usage_of(deadline, &task::current())
+        self.usage_of(deadline, &task::current(), false)
     }
 
-    fn usage_of(&self, deadline: Deadline, thread: &Task) -> Result<Usage> {
-        let nice = task::nice_away(thread);
-        let (_, id) = task::id(thread);
-        self.request(deadline, &pages::UsageRequest { nice, id })?
-            .read()
+    /// The general form of [`Self::usage`]. See [`pages::UsageRequest::may_park`].
+    pub(super) fn usage_of(
+        &self,
+        deadline: Deadline,
+        thread: &Task,
+        may_park: bool,
+    ) -> Result<Usage> {
+        let request = pages::UsageRequest {
+            nice: task::nice_away(thread),
+            may_park: may_park.into(),
+            id: task::id(thread).1,
+        };
+        self.request(deadline, &request)?.read()
     }
 }
 

@@ -17,6 +17,10 @@ use crate::{
     },
     image::{
         self,
+        lanes::{
+            self,
+            Lanes, //
+        },
         thread::ThreadImage, //
     },
     limits,
@@ -31,6 +35,7 @@ use crate::{
         Process, //
     },
     sys::{
+        self,
         boost::PriorityBoost,
         cpu::{
             self,
@@ -41,7 +46,10 @@ use crate::{
         task, //
     },
     wire::{
-        bypass::Lend,
+        bypass::{
+            Collect,
+            Lend, //
+        },
         life::{
             Fault,
             MemoryRequest,
@@ -308,6 +316,44 @@ impl Deputy {
         }
     }
 
+    /// Like [`Self::recv_memory`], but on several lanes if the process is large enough.
+    fn collect_memory(
+        &self,
+        mut sink: impl FnMut(Frame) -> Result<u64, MigrationError>,
+    ) -> Result<u64, MigrationError> {
+        let home = cluster::id_self().unwrap_or(self.node);
+        let lanes = lanes::count(self.pages.size.needed(), [home, self.node]);
+        if lanes == 1 {
+            return self.recv_memory(sink);
+        }
+        let (ticket, target, source) = (sys::crypto::random(), home.get(), self.node.get());
+        self.lend_memory(&Lend { ticket, target })?;
+        let collect = Collect {
+            ticket,
+            source,
+            lanes,
+        };
+        let Ok(mut lanes) = Lanes::open(&self.stream, collect) else {
+            return self.recv_memory(sink);
+        };
+        let failure = |error| match self.stream.connection().is_open() {
+            true => MigrationError::from(error),
+            false => MigrationError::GuestLost(error),
+        };
+        // Each frame covers at least a page. The stack may have grown since the last call.
+        let (mut pages, most_frames) = (0, self.mm().statm().size.saturating_mul(2));
+        for _ in 0..most_frames {
+            let Some(frame) = lanes.next().map_err(failure)? else {
+                return Ok(pages);
+            };
+            if cluster::settings().bring {
+                PriorityBoost::raise();
+            }
+            pages += sink(frame)?;
+        }
+        Err(MigrationError::Protocol)
+    }
+
     /// Installs the private memory of a quiesced process at home. Returns the number of pages.
     pub(crate) fn fetch_memory(&self) -> Result<u64, MigrationError> {
         let injected = fault_inject::hit(Point::ReturnMemory).map_err(|_| MigrationError::NoMemory);
@@ -315,7 +361,7 @@ impl Deputy {
         let room = room.as_mut().ok_or(MigrationError::NoMemory)?;
         // The pages must not be charged twice.
         self.claim.hide();
-        let pages = self.recv_memory(|frame| {
+        let pages = self.collect_memory(|frame| {
             injected?;
             let count = match frame.read::<Zeros>() {
                 Ok(zeros) => zeros.place().map_or(0, |(_, count)| count),

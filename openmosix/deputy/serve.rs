@@ -218,7 +218,8 @@ impl<'a> ReceiveLoop<'a> {
             };
         }
         let limit_ms = deputy.bandwidth_poll_ms().unwrap_or(u32::MAX);
-        self.unless_idle(deputy.recv_or_file_event(usage::poll_interval_ms(process).min(limit_ms)))
+        let poll_ms = usage::poll_interval_ms(deputy, process).min(limit_ms);
+        self.unless_idle(deputy.recv_or_file_event(poll_ms))
     }
 
     /// Handles a wait for a running guest that a signal, a kick or its timeout has ended.

@@ -51,6 +51,8 @@ impl Charged {
 pub(super) struct Timers {
     /// The last poll of the guest's usage.
     pub(super) polled_ms: u64,
+    /// That poll has found the thread in a futex wait, whose end the guest will report.
+    pub(super) is_parked: bool,
     /// The earliest time for the next pause.
     pub(super) next_pause_ms: u64,
 }

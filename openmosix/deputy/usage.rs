@@ -66,24 +66,38 @@ impl GuestSize {
         self.resident.store(usage.resident, Relaxed);
     }
 
+    /// Returns the bytes that the guest would bring home.
+    pub(super) fn needed(&self) -> u64 {
+        self.needed.load(Relaxed)
+    }
+
     /// Returns whether the guest's memory fits at home.
     pub(super) fn fits_home(&self) -> bool {
-        let needed = self.needed.load(Relaxed);
+        let needed = self.needed();
         room::fits_home(needed) && room::fits_group(needed)
     }
 
     /// Takes the room for the guest's memory at home, if there is enough.
     pub(super) fn take_room(&self) -> Option<ReturnRoom> {
-        let needed = self.needed.load(Relaxed);
+        let needed = self.needed();
         ReturnRoom::take(needed, self.resident.load(Relaxed)).filter(|_| room::fits_group(needed))
     }
 }
 
+/// Returns the milliseconds between polls of the current thread while it sleeps, if it is one of so
+/// many that these polls matter.
+fn sleeper_period_ms(process: &Process) -> Option<u32> {
+    let period_ms = process.threads().count().saturating_mul(SLEEPER_MS);
+    (period_ms > MAX_POLL_MS && !process.is_leader()).then_some(period_ms)
+}
+
 /// Returns the milliseconds until the next poll of the guest's CPU time. No CPU timer can expire
 /// earlier.
-pub(super) fn poll_interval_ms(process: &Process) -> u32 {
-    let period_ms = process.threads().count().saturating_mul(SLEEPER_MS);
-    if period_ms > MAX_POLL_MS && sys::task::is_asleep() && !process.is_leader() {
+pub(super) fn poll_interval_ms(deputy: &Deputy, process: &Process) -> u32 {
+    if let Some(period_ms) = sleeper_period_ms(process).filter(|_| sys::task::is_asleep()) {
+        if deputy.state.lock().timers.is_parked {
+            return u32::MAX;
+        }
         // Threads that migrated together must not poll together.
         return MAX_POLL_MS + u32::from_ne_bytes(sys::crypto::random()) % period_ms;
     }
@@ -120,7 +134,8 @@ pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
         return Ok(());
     }
     let deadline = Deadline::ms(limits::USAGE_POLL_MS);
-    let usage = match deputy.pages.usage_by(deadline) {
+    let (me, may_park) = (sys::task::current(), sleeper_period_ms(process).is_some());
+    let usage = match deputy.pages.usage_of(deadline, &me, may_park) {
         // A busy guest or node is not a lost one.
         Err(error) if error == ETIMEDOUT => return Ok(()),
         // The parent of this `vfork()` child has returned, and the child follows.
@@ -128,6 +143,7 @@ pub(super) fn poll(deputy: &Deputy, process: &Process) -> Result {
         usage => usage?,
     };
     sys::task::set_asleep(usage.asleep != 0);
+    deputy.state.lock().timers.is_parked = usage.parked != 0;
     charge(deputy, &usage);
     deputy.report(process, usage.totals);
     // A lost stream fails the next poll.

@@ -26,14 +26,23 @@ use crate::{
         Args,
         CallOp, //
     },
+    wire::journal::{
+        Journal,
+        JournalEntries, //
+    },
 };
 use kernel::{
     bindings,
-    prelude::*, //
+    prelude::*,
+    sync::atomic::Relaxed, //
 };
 
 /// `FUTEX_PRIVATE_FLAG`.
 const PRIVATE: u32 = 128;
+
+/// The values of [`GuestThread::parking`] other than 0.
+const PARKABLE: u32 = 1;
+const PARKED: u32 = 2;
 
 impl GuestThread {
     /// Handles a call of a task that shares memory. Returns `None` if the usual route applies.
@@ -63,6 +72,27 @@ impl GuestThread {
         Ok(!private && AddressSpace::current()?.range_has(args[0], 4, FILES))
     }
 
+    /// Returns whether the thread is in a futex call without a timeout. If so, it will tell home of
+    /// the end of that call, and home need not poll it until then.
+    pub(super) fn park(&self) -> bool {
+        let before = self.parking.cmpxchg(PARKABLE, PARKED, Relaxed);
+        before.is_ok() || before == Err(PARKED)
+    }
+
+    fn run_futex(&self, args: &Args) -> Result<i64> {
+        // Only a poll restarts the clocks after a sleep of home, which a timeout needs.
+        if args[3] == 0 {
+            self.parking.store(PARKABLE, Relaxed);
+        }
+        let result = self.thread.run_futex(args);
+        if self.parking.xchg(0, Relaxed) == PARKED {
+            // Any frame makes home poll the thread again.
+            let entries = JournalEntries::new(&[])?;
+            self.rpc.stream().send(0, &Journal { entries })?;
+        }
+        Ok(result)
+    }
+
     /// Runs `futex()`. A message from home interrupts a wait as a signal would, so the kernel
     /// itself decides which operations complete and how the others restart.
     fn futex(&self, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
@@ -72,7 +102,7 @@ impl GuestThread {
                 signal::raise_restart();
                 task::raise_resume();
             }
-            let result = self.thread.run_futex(args);
+            let result = self.run_futex(args)?;
             self.process.threads().end_requeue(&self.thread);
             if !cpu::is_restart(result) || signal::pending() {
                 let _ = self.thread.end_unfinished();

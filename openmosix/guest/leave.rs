@@ -11,6 +11,7 @@ use crate::{
     },
     image::{
         self,
+        loan::Loan,
         thread::ThreadImage, //
     },
     link::{
@@ -180,7 +181,8 @@ impl GuestThread {
     /// Lets the node in `lend` read that memory instead.
     fn lend_memory(&self, stream: &Stream, lend: Lend) -> Result {
         self.await_exits()?;
-        self.guest.outflow.lend(lend);
+        let loan = Loan::new(&AddressSpace::current()?, lend)?;
+        self.guest.outflow.lend(loan);
         stream.send(0, &ImageEnd { pages: 0 })
     }
 
@@ -195,7 +197,7 @@ impl GuestThread {
 
 /// Sends `Abort` in place of the rest of an image; home then lets the guest continue. Fails if the
 /// original error was a failure of the link.
-pub(super) fn abort_image(stream: &Stream, error: Error) -> Result {
+fn abort_image(stream: &Stream, error: Error) -> Result {
     let reason = if error == ENOMEM {
         Reason::Memory
     } else {

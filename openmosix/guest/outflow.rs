@@ -1,24 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Sends the memory of a guest that leaves: to home, or [directly](crate::wire::bypass) to its next
-//! node.
+//! Sends the memory of a guest that leaves: on its call stream, or on
+//! [lanes](crate::wire::bypass).
 //!
-//! Locks: `MemoryOutflow::loan` is a leaf spinlock.
+//! Locks: `MemoryOutflow::loan` is a leaf spinlock, under which no loan is dropped.
 
-use super::{
-    leave::abort_image,
-    table, //
-};
 use crate::{
-    image, limits,
-    link::{
-        stream::{
-            Frame,
-            ImageSink,
-            Stream, //
-        },
-        Deadline,
-        Wait, //
+    image::{
+        self,
+        loan::Loan, //
+    },
+    link::stream::{
+        ImageSink,
+        Stream, //
     },
     sys::{
         mm::{
@@ -27,14 +21,7 @@ use crate::{
         },
         pages::Held, //
     },
-    wire::{
-        bypass::{
-            Lend,
-            Redeem, //
-        },
-        pages::Done,
-        Message, //
-    },
+    wire::Message, //
 };
 use kernel::{
     new_spinlock,
@@ -53,9 +40,9 @@ use kernel::{
 pub(super) struct MemoryOutflow {
     /// Home has requested the memory, and has neither received it nor withdrawn the request.
     is_wanted: Atomic<bool>,
-    /// The permission for another node to read the memory once.
+    /// The permission for another node to read the memory.
     #[pin]
-    loan: SpinLock<Option<Lend>>,
+    loan: SpinLock<Option<Loan>>,
 }
 
 /// A stream, for as long as the memory is wanted.
@@ -101,13 +88,15 @@ impl MemoryOutflow {
 
     /// Stops the transfer, if there is one.
     pub(super) fn end(&self) {
-        *self.loan.lock() = None;
+        let loan = self.loan.lock().take();
+        drop(loan);
         self.is_wanted.store(false, Relaxed);
     }
 
     /// Lets another node read the memory.
-    pub(super) fn lend(&self, loan: Lend) {
-        *self.loan.lock() = Some(loan);
+    pub(super) fn lend(&self, loan: Loan) {
+        let before = self.loan.lock().replace(loan);
+        drop(before);
     }
 
     /// Sends the memory, whose threads are quiesced.
@@ -119,22 +108,4 @@ impl MemoryOutflow {
         };
         image::send_memory(&sink, mm, PageScope::Own).map(drop)
     }
-}
-
-/// Serves the node that has come for the memory of a guest with the frame `first`.
-pub(super) fn redeem(stream: &Stream, first: &Frame) -> Result {
-    let Redeem { ticket } = first.read()?;
-    let target = stream.connection().peer().get();
-    let is_valid = |loan: &mut Lend| *loan == Lend { ticket, target };
-    let mut guests = table::all()?.into_iter();
-    let guest = guests.find(|it| it.outflow.loan.lock().take_if(is_valid).is_some());
-    let guest = guest.ok_or(ENOENT)?;
-    let mm = guest.memory.get().ok_or(ESRCH)?;
-    stream.send(first.seq(), &Done { len: 0 })?;
-    let sent = guest.outflow.send(stream, &mm);
-    drop(mm);
-    sent.or_else(|error| abort_image(stream, error))?;
-    // The target closes the connection. Doing so here could drop frames that are still queued.
-    let deadline = Deadline::ms(limits::IMAGE_STALLS_MS);
-    stream.recv(Wait::Killable, deadline).map(drop)
 }

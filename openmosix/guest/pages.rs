@@ -7,7 +7,6 @@
 
 use super::{
     local,
-    outflow,
     shares,
     table,
     Guest, //
@@ -17,6 +16,7 @@ use crate::{
         self,
         Point, //
     },
+    image::loan,
     limits::{
         IMAGE_STALLS_MS,
         JOIN_MS,
@@ -46,9 +46,11 @@ use crate::{
             PAGE,
             RUN, //
         },
+        task_slot::state_of,
         wait::poll_until,
         workqueue, //
     },
+    task_state::Role,
     wire::{
         life::Usage,
         pages::{
@@ -79,11 +81,11 @@ use kernel::{
 const IDLE_POLL_MS: u32 = 4_000;
 
 /// Accepts a stream that home has opened: the call stream of a thread, or a page stream, which is
-/// then served until it ends. Another node opens one to get the memory of a guest.
+/// then served until it ends. Any node may open a lane, to get memory that was lent to it.
 pub(crate) fn accept(connection: Arc<Connection>) -> Result {
     let (stream, first) = Stream::accept(connection, Deadline::ms(JOIN_MS))?;
     if first.kind() == Kind::Redeem {
-        return outflow::redeem(&stream, &first);
+        return loan::serve_lane(&stream, &first);
     }
     let home = stream.connection().peer();
     let guest = if first.kind() == Kind::EarlyJoin {
@@ -220,6 +222,11 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
     let thread = guest.threads().task(request.id);
     let task = thread.as_deref().unwrap_or(guest.task());
     let (minor_faults, major_faults) = sys::task::faults(task);
+    let is_asleep = sys::task::awaits_futex(task);
+    let is_parked = match state_of(task).map(|state| state.role()) {
+        Some(Role::Guest(thread)) => is_asleep && request.may_park != 0 && thread.park(),
+        _ => false,
+    };
     sys::task::set_guest_nice(task, shares::nice(guest.origin.node, request.nice));
     stream.send(
         frame.seq(),
@@ -231,7 +238,8 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
             minor_faults,
             major_faults,
             running: u64::from(sys::task::running_threads(task)),
-            asleep: u64::from(sys::task::awaits_futex(task)),
+            asleep: is_asleep.into(),
+            parked: is_parked.into(),
             clocks_stopped: sys::clocks::are_stopped(task).into(),
             totals: guest.totals(),
         },

@@ -35,6 +35,7 @@ use kernel::{
     prelude::*,
     sync::{
         aref::ARef,
+        atomic::Atomic,
         Arc,
         Mutex,
         SetOnce,
@@ -66,6 +67,8 @@ pub(crate) struct GuestThread {
     pub(super) local: LocalCalls,
     /// The calls that need no [seccomp query](super::seccomp), once home has reported them.
     pub(super) allowed_calls: SetOnce<CallSet>,
+    /// Whether home may stop polling the thread, or has: see [`Self::park`].
+    pub(super) parking: Atomic<u32>,
     /// Accessed only through [`Self::state`] and [`Self::update`], so that no guard escapes.
     #[pin]
     state: SpinLock<PrivateState>,
@@ -102,6 +105,7 @@ impl GuestThread {
                 fault <- new_spinlock!(None),
                 local <- local,
                 allowed_calls: SetOnce::new(),
+                parking: Atomic::new(0),
                 state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
                 is_vfork_child,
             }),

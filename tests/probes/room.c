@@ -96,7 +96,7 @@ static void add_block(void *start, size_t size, bool is_mapped)
 static bool map_block(size_t mib, int flags)
 {
 	void *start = mmap(NULL, mib * MIB, PROT_READ | PROT_WRITE,
-			   MAP_PRIVATE | MAP_ANONYMOUS | flags, -1, 0);
+			   (flags & MAP_SHARED ? 0 : MAP_PRIVATE) | MAP_ANONYMOUS | flags, -1, 0);
 
 	if (start != MAP_FAILED)
 		add_block(start, mib * MIB, true);
@@ -126,6 +126,11 @@ static const char *do_touch(const char *mib)
 static const char *do_populate(const char *mib)
 {
 	return outcome(map_block(atol(mib), MAP_POPULATE));
+}
+
+static const char *do_share(const char *mib)
+{
+	return outcome(map_block(atol(mib), MAP_SHARED));
 }
 
 static const char *do_read(const char *mib)
@@ -356,6 +361,7 @@ static const struct command {
 	{ "malloc", do_malloc },	/* MIB: allocate and fill one block */
 	{ "touch", do_touch },		/* MIB: map and fill many small blocks */
 	{ "populate", do_populate },	/* MIB: map one block with MAP_POPULATE, and fill it */
+	{ "share", do_share },		/* MIB: map one block with MAP_SHARED, and fill it */
 	{ "read", do_read },		/* MIB: map one block, and fill it with read() */
 	{ "verify", do_verify },	/* check the contents of all blocks */
 	{ "free", do_free },		/* release all blocks */

@@ -1,32 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! Gets the pages of an arriving process [directly](crate::wire::bypass) from its previous node.
+//! Gets the pages of an arriving process on [lanes](crate::wire::bypass), and reports to home.
 
 use crate::{
-    cluster,
-    fault_inject::{
-        self,
-        Point, //
-    },
-    limits,
+    image::lanes::Lanes,
     link::{
         stream::{
             Frame,
             Stream, //
         },
-        Deadline,
-        Purpose, //
+        Deadline, //
     },
-    wire::{
-        bypass::{
-            Collect,
-            CollectState,
-            Collected,
-            Redeem, //
-        },
-        hello::LinkFeature,
-        id::NodeId,
-        Kind, //
+    wire::bypass::{
+        Collect,
+        CollectState,
+        Collected, //
     },
 };
 use kernel::prelude::*;
@@ -45,34 +33,16 @@ pub(super) fn run(
         let state = state.into();
         home.send(0, &Collected { pages, state })
     };
-    let Ok(source) = connect(home, collect) else {
+    let Ok(mut lanes) = Lanes::open(home, collect) else {
         return report(0, CollectState::Unreachable);
     };
     let (mut pages, mut report_due) = (0, Deadline::ms(REPORT_MS));
-    loop {
-        let frame = source.recv_part(Deadline::ms(limits::AGREED_MS))?;
-        match frame.kind() {
-            Kind::Pages | Kind::Zeros => pages += install(frame)?,
-            Kind::ImageEnd => return report(pages, CollectState::Complete),
-            Kind::Abort => return Err(EIO),
-            _ => return Err(EPROTO),
-        }
+    while let Some(frame) = lanes.next()? {
+        pages += install(frame)?;
         if report_due.is_over() {
             report(pages, CollectState::Running)?;
             report_due = Deadline::ms(REPORT_MS);
         }
     }
-}
-
-fn connect(home: &Stream, Collect { ticket, source }: Collect) -> Result<Stream> {
-    fault_inject::hit(Point::ArriveCollect)?;
-    let node = NodeId::new(source).filter(|it| cluster::is_up(*it));
-    let connection = cluster::dial(node.ok_or(EHOSTUNREACH)?, Purpose::Pages, limits::DIAL_MS)?;
-    // The administrator of the home node decides whether its processes travel unencrypted.
-    if connection.can(LinkFeature::Plain) && !home.connection().can(LinkFeature::Plain) {
-        return Err(EACCES);
-    }
-    let stream = Stream::new(connection, home.epoch());
-    let reply = stream.request(1, &Redeem { ticket }, limits::ANSWER_MS)?;
-    reply.read().map(|_| stream)
+    report(pages, CollectState::Complete)
 }

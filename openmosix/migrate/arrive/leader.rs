@@ -500,7 +500,8 @@ fn next(stream: &Stream) -> Result<Frame> {
 /// Discards the rest of an image. The source reads `Abort` only after it has sent the whole image,
 /// and would take an earlier end of the connection for a lost link.
 fn discard_image(stream: &Stream) {
-    while next(stream).is_ok_and(|frame| frame.kind() != Kind::ImageEnd) {}
+    let is_last = |frame: &Frame| matches!(frame.kind(), Kind::ImageEnd | Kind::Collect);
+    while next(stream).is_ok_and(|frame| !is_last(&frame)) {}
 }
 
 /// The parts of an image that cannot be installed immediately.

@@ -13,7 +13,12 @@ use crate::{
         table::Departing,
         Deputy, //
     },
-    image,
+    image::{
+        self,
+        lanes,
+        loan::Loan, //
+    },
+    link::connection::Together,
     process::{
         clock,
         error::MigrationError,
@@ -48,7 +53,14 @@ use crate::{
         Role,
         TaskState, //
     },
-    wire::id::NodeId, //
+    wire::{
+        bypass::{
+            Collect,
+            Lend, //
+        },
+        id::NodeId,
+        image::ImageEnd, //
+    },
 };
 use kernel::{
     prelude::*,
@@ -132,12 +144,15 @@ fn attempt(
     group.add_part(super::thread::capture(state)?)?;
     let together = target.stream.connection().together();
     let mut transfer = Transfer::send_head(&group, target, &claim)?;
-    timer.add_pages(image::send_memory(
-        &transfer.target.stream,
+    // Only the process itself may be allowed to read a delegated file.
+    let is_private = !has_family && !claim.mm().range_has(0, u64::MAX, sys::family::DELEGATED);
+    let private = if is_private { resident } else { 0 };
+    timer.add_pages(send_memory(
+        &transfer.target,
         claim.mm(),
-        PageScope::Family,
+        private,
+        together,
     )?);
-    drop(together);
     let deputy = transfer.commit(state, &mut group, (claim, files), timer)?;
 
     departing.done();
@@ -158,6 +173,39 @@ fn attempt(
     process.migrated(record);
     group.resume(transfer.streams);
     Ok(deputy)
+}
+
+/// Sends the memory, on several lanes if its `private` bytes are worth that. Returns the number of
+/// pages. `together` holds back the head of the image.
+fn send_memory(
+    target: &Target,
+    mm: &AddressSpace,
+    private: u64,
+    together: Together,
+) -> Result<u64, MigrationError> {
+    let home = cluster::id_self().ok_or(MigrationError::Disabled)?;
+    let lanes = lanes::count(private, [home, target.node]);
+    if lanes > 1 && !target.is_start() {
+        drop(together);
+        let ticket = sys::crypto::random();
+        let terms = Lend {
+            ticket,
+            target: target.node.get(),
+        };
+        let loan = Loan::new(mm, terms)?;
+        let collect = Collect {
+            ticket,
+            source: home.get(),
+            lanes,
+        };
+        let collected = target.collect(&collect);
+        loan.check()?;
+        if let Some(pages) = collected? {
+            target.stream.send(0, &ImageEnd { pages })?;
+            return Ok(pages);
+        }
+    }
+    Ok(image::send_memory(&target.stream, mm, PageScope::Family)?)
 }
 
 /// Checks that the process may leave, and returns its part in its family's departure if it needs

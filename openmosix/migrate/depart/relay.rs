@@ -20,6 +20,7 @@
 use super::Transfer;
 use crate::{
     deputy::Deputy,
+    image::lanes,
     link::stream::Stream,
     process::{
         error::MigrationError,
@@ -107,7 +108,7 @@ fn attempt(
     let mut transfer = Transfer::send_head(group, target, source.claim())?;
     drop(together);
     let stream = &transfer.target.stream;
-    let direct = (resident >= BYPASS_BYTES).then(|| bypass(source, &transfer.target));
+    let direct = (resident >= BYPASS_BYTES).then(|| bypass(source, &transfer.target, resident));
     let mut pages = match direct.transpose()?.flatten() {
         Some(pages) => pages,
         None => forward(source, stream)?,
@@ -127,7 +128,7 @@ fn attempt(
 
 /// Has the target get the pages from the source. Returns their number, or `None` if home has to
 /// forward them.
-fn bypass(source: &Deputy, target: &Target) -> Result<Option<u64>, MigrationError> {
+fn bypass(source: &Deputy, target: &Target, bytes: u64) -> Result<Option<u64>, MigrationError> {
     let ticket = sys::crypto::random();
     source.lend_memory(&Lend {
         ticket,
@@ -136,6 +137,7 @@ fn bypass(source: &Deputy, target: &Target) -> Result<Option<u64>, MigrationErro
     target.collect(&Collect {
         ticket,
         source: source.node().get(),
+        lanes: lanes::count(bytes, [source.node(), target.node]),
     })
 }
 

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
-//! The transfer of memory from one guest's node to the next, which bypasses the home node.
+//! The transfer of memory on connections of its own, the *lanes*, which the receiver opens.
+//!
+//! A large process uses several lanes, so that several processors encrypt and copy. Between two
+//! guests' nodes the lanes also bypass the home node:
 //!
 //! ```text
 //! source                     home                        target
 //!                   ◀───────   Lend
 //!   ImageEnd        ───────▶   Collect          ───────▶
-//!                   ◀─────────────────────────────────────  Redeem
-//!   Pages…, ImageEnd ────────────────────────────────────▶
+//!                   ◀─────────────────────────────────────  Redeem      on each lane
+//!   Pages…, LaneEnd ─────────────────────────────────────▶              on each lane
 //!                                               ◀───────    Collected…
 //! ```
 
@@ -15,6 +18,9 @@ use super::{
     Code,
     Wire, //
 };
+
+/// The most lanes of one transfer.
+pub const MAX_LANES: u16 = 8;
 
 /// Lets another node read the memory of a quiesced process until home's verdict. The guest answers
 /// with an empty image.
@@ -35,14 +41,24 @@ pub struct Collect {
     pub ticket: [u8; 16],
     /// The id of the source.
     pub source: u16,
+    /// The number of lanes, from 1 to 8 ([`MAX_LANES`]).
+    pub lanes: u16,
 }
 
-/// Requests the lent memory. The first message on a connection that the target has opened.
+/// Requests the lent memory. The first message on a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x1a, sender = any, reply = super::pages::Done)]
 pub struct Redeem {
     /// As in [`Lend`].
     pub ticket: [u8; 16],
+}
+
+/// All lent memory has been sent on one lane or another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[wire(kind = 0x1c, sender = any)]
+pub struct LaneEnd {
+    /// The number of frames with memory on all lanes together.
+    pub frames: u64,
 }
 
 /// The state of a [`Collect`].
@@ -53,7 +69,7 @@ pub enum CollectState {
     Running = 0,
     /// All pages have arrived.
     Complete = 1,
-    /// The target cannot reach the source, so home must relay the pages.
+    /// The target cannot reach the source, so home must send the pages.
     Unreachable = 2,
 }
 

@@ -116,6 +116,8 @@ pub struct Usage {
     pub running: u64,
     /// 1 if the thread that home asked about sleeps in a futex wait, otherwise 0.
     pub asleep: u64,
+    /// 1 if the thread will send a frame when that wait ends, otherwise 0.
+    pub parked: u64,
     /// 1 if the guest reads its clocks at home because home has slept, otherwise 0.
     pub clocks_stopped: u64,
     /// The statistics of the process.

@@ -244,6 +244,8 @@ pub struct UsageRequest {
     pub nice: i32,
     /// The id of the thread, as in [`Join`](super::prepare::Join).
     pub id: u32,
+    /// 1 if home would stop polling a thread that promises to report its wake-up, otherwise 0.
+    pub may_park: u32,
 }
 
 /// Acknowledges a request, including [`Join`](super::prepare::Join).

@@ -21,7 +21,7 @@ MAY_END = {"send", "receive", "fetch", "call", "depart-committed", "arrive-commi
 # Points at which no migration fails. The scenarios in files/, start/, homefiles/, relay/ and checkpoint/faults
 # reach them.
 OTHER_POINTS = {"file-reply", "file-writeback", "file-commit", "file-slow-commit", "file-vanish", "checkpoint-copy", "restart-copy",
-                "start-join", "start-commit", "fetch-stall", "arrive-collect"}
+                "start-join", "start-commit", "fetch-stall", "open-lanes", "lane"}
 
 # Where the process is before, and where it is asked to go.
 WAYS = {"there": ((), "2"), "back": (("2",), "home"), "third": (("2",), "3")}

@@ -2,10 +2,13 @@
 """A guest that has declared no processors gets only as many as its home has."""
 
 from clustertest.failed import expect
+from clustertest.kit import program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures.balance import balanced, watch, why
 from fixtures.room import DESKTOP, HOME, SERVER, TRANSFER, affinities, slice_limit, started
+
+SLEEPERS = program_text("resources/sleepers.py")
 
 
 @scenario("guest-cpus/apart", unequal=True, debug=True)
@@ -77,3 +80,27 @@ def many_threads(cluster):
             job.run("meet", "meet", "verify")
             job.expect_on(HOME if node == "home" else node)
         job.finish()
+
+
+@scenario("guest-cpus/idle-threads", slow=True, debug=True)
+def idle_threads(cluster):
+    """Home stops polling threads that sleep, and accounts their CPU time again once they run."""
+    home = cluster[HOME]
+
+    def switches(pid):
+        counts = home.shell(f"grep -h ^voluntary_ctxt /proc/{pid}/task/*/status").split()[1::2]
+        return [int(count) for count in counts]
+
+    def woken(pid):
+        before = switches(pid)
+        watch(home)
+        return sum(old != new for old, new in zip(before, switches(pid), strict=True))
+
+    with home.user.start(["python3", "-c", SLEEPERS], tty=True) as process:
+        process.expect("waiting")
+        process.move(2)
+        until(lambda: f"{woken(process.pid)} deputies keep waking", lambda: woken(process.pid) <= 1)
+        process.type("\n")
+        worker = int(process.expect(r"running \d+\s").split()[1])
+        stat = f"/proc/{process.pid}/task/{worker}/stat"
+        until(lambda: home.read(stat), lambda: int(home.read(stat).rpartition(")")[2].split()[11]) > 100)

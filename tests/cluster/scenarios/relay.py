@@ -183,7 +183,7 @@ def bypass(cluster):
         job.run(f"malloc {RELAYED_MIB}")
         for target, is_direct in ((3, True), (2, False)):
             if not is_direct:
-                cluster[target].write(FAULT, "arrive-collect")
+                cluster[target].write(FAULT, "open-lanes")
             before = received_at_home(cluster)
             record = job.process.move(target)["migration"]
             share = (received_at_home(cluster) - before) / (RELAYED_MIB * MIB)
@@ -198,11 +198,44 @@ def bypass_fails(cluster):
     """A process stays on its node if either end of a direct transfer fails."""
     with started(cluster, on=2) as job:
         job.run(f"malloc {RELAYED_MIB}")
-        for node, point in ((2, "leave-copy"), (3, "arrive-copy"), (3, "arrive-install")):
+        for node, point in ((2, "leave-copy"), (3, "lane"), (3, "arrive-copy"), (3, "arrive-install")):
             cluster[node].write(FAULT, point)
             job.check(point, "failed", job.process.try_move(3)["migration"]["result"])
             job.expect_on(2)
             job.run("verify")
             await_no_arrivals(cluster[3], 60)
         job.process.move(3)
+        job.finish()
+
+
+@scenario("relay/lanes", nodes=3, cpus=2, slow=True, debug=True)
+def lanes(cluster):
+    """Between nodes with two processors a large process travels on two lanes, in every direction."""
+    def opened(node):
+        names, values = (line.split() for line in node.read("/proc/net/snmp").splitlines() if line.startswith("Tcp:"))
+        return int(values[names.index("ActiveOpens")])
+
+    with started(cluster) as job:
+        job.run("malloc 40", "touch 40", "share 2", "threads 2")
+        for place, number in ((2, 2), (3, 3), ("home", 1)):
+            receiver = cluster[number]
+            with armed(receiver, "lane"):
+                job.check("a lane fails", "failed", job.process.try_move(place)["migration"]["result"])
+            job.run("verify", "meet")
+            if number != 1:
+                await_no_arrivals(receiver, 60)
+            before = opened(receiver)
+            pages = int(job.process.move(place)["migration"]["pages"])
+            job.check("all pages are counted", True, pages >= 80 * 256)
+            # Home may have idle connections for that.
+            job.check("new connections", True, number == 1 or opened(receiver) - before >= 2)
+            job.run("verify", "meet")
+        for place, number in ((2, 2), ("home", 1)):
+            with armed(cluster[number], "open-lanes"):
+                job.process.move(place)
+                job.check("the fault has occurred", 0, points(cluster[number])["open-lanes"])
+            job.run("verify", "meet")
+        # Shared pages that the process has not touched on a node are not mapped there.
+        for place in (2, 3, "home", 2, "home"):
+            job.process.move(place)
         job.finish()

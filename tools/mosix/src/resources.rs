@@ -313,7 +313,7 @@ impl<'a> Search<'a> {
         };
         if let Some((id, size)) = sizes.max_by_key(rank) {
             let limits = match size.covers(self.resources) {
-                true => ", but jobs may use only a part of that (see its openmosix.slice)",
+                true => ", but it keeps a reserve, and its openmosix.slice may set a limit",
                 false => "",
             };
             causes.push(format!("the largest, node {id}, has {size}{limits}"));

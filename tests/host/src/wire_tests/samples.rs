@@ -370,6 +370,7 @@ fn recall(kind: Kind) -> Vec<u8> {
             major_faults: 11,
             running: 1,
             asleep: 1,
+            parked: 1,
             clocks_stopped: 1,
             totals: CallTotals {
                 local_calls: 12,
@@ -402,7 +403,9 @@ fn bypass_and_sleep(kind: Kind) -> Vec<u8> {
         Kind::Collect => encode(&bypass::Collect {
             ticket: [1; 16],
             source: 2,
+            lanes: 4,
         }),
+        Kind::LaneEnd => encode(&bypass::LaneEnd { frames: 6 }),
         Kind::Redeem => encode(&bypass::Redeem { ticket: [1; 16] }),
         Kind::Collected => encode(&bypass::Collected {
             pages: 5,
@@ -465,7 +468,11 @@ fn memory_and_files(kind: Kind) -> Vec<u8> {
             })
         }
         Kind::Done => encode(&Done { len: 4 }),
-        Kind::UsageRequest => encode(&UsageRequest { nice: -5, id: 6 }),
+        Kind::UsageRequest => encode(&UsageRequest {
+            may_park: 1,
+            nice: -5,
+            id: 6,
+        }),
         Kind::Operation => encode(&Operation {
             session: 0x0102_0304_0506_0708,
             flags: OperationFlag::Pages.into(),

@@ -121,8 +121,8 @@ fn a_job_that_never_fits_is_told_the_largest_node() {
         outcome(&tree, Resources { cpus: 0, memory: 3 << 30 }, [TooSmall, Incompatible, TooSmall]),
         impossible(
             "no node can provide 1 processor and 3.0 GiB of memory: the largest, node 3, has 4 \
-             processors and 4.0 GiB of memory, but jobs may use only a part of that (see its \
-             openmosix.slice); node 2 is incompatible; request less, or see 'openmosix status', \
+             processors and 4.0 GiB of memory, but it keeps a reserve, and its openmosix.slice \
+             may set a limit; node 2 is incompatible; request less, or see 'openmosix status', \
              or add a larger node"
         )
     );
