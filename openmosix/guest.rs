@@ -23,6 +23,7 @@ pub(crate) mod local;
 pub(crate) mod mmap;
 mod outflow;
 pub(crate) mod pages;
+mod parking;
 pub(crate) mod proc;
 pub(crate) mod resume;
 pub(crate) mod rpc;

@@ -105,6 +105,8 @@ pub(crate) struct PageStream {
     pub(super) copies: Mutex<PageCopies>,
     pub(super) failed_returns: FailedReturns,
     pub(super) size: GuestSize,
+    /// The time at which a deputy last looked for stay reasons, in milliseconds since boot.
+    pub(super) stay_checked_ms: Atomic<u64>,
     /// The windows that `vfork()` children have left in the address space.
     #[pin]
     left: SpinLock<KVec<LeftWindow>>,
@@ -133,6 +135,7 @@ impl PageStream {
                 copies <- new_mutex!(PageCopies::new(), "PageStream::copies"),
                 failed_returns: FailedReturns::new(),
                 size: GuestSize::new(),
+                stay_checked_ms: Atomic::new(0),
                 left <- new_spinlock!(KVec::new(), "PageStream::left"),
                 has_left: Atomic::new(false),
             }),

@@ -182,6 +182,13 @@ fn check_stay_reasons(deputy: &Deputy, process: &Process) {
         return;
     }
     deputy.local.check(process);
+    // The test visits all threads, so one deputy of many makes it for the others.
+    let (now_ms, checked_ms) = (now_ms(), &deputy.pages.stay_checked_ms);
+    let is_recent = now_ms.saturating_sub(checked_ms.load(Relaxed)) < MAX_POLL_MS.into();
+    if is_recent && sleeper_period_ms(process).is_some() {
+        return;
+    }
+    checked_ms.store(now_ms, Relaxed);
     let stays = Stay::of(&process.leader(), None).needs_home() || deputy.mirror.is_outdated();
     if stays {
         process.request_return();

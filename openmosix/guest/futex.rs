@@ -33,16 +33,11 @@ use crate::{
 };
 use kernel::{
     bindings,
-    prelude::*,
-    sync::atomic::Relaxed, //
+    prelude::*, //
 };
 
 /// `FUTEX_PRIVATE_FLAG`.
 const PRIVATE: u32 = 128;
-
-/// The values of [`GuestThread::parking`] other than 0.
-const PARKABLE: u32 = 1;
-const PARKED: u32 = 2;
 
 impl GuestThread {
     /// Handles a call of a task that shares memory. Returns `None` if the usual route applies.
@@ -72,20 +67,15 @@ impl GuestThread {
         Ok(!private && AddressSpace::current()?.range_has(args[0], 4, FILES))
     }
 
-    /// Returns whether the thread is in a futex call without a timeout. If so, it will tell home of
-    /// the end of that call, and home need not poll it until then.
-    pub(super) fn park(&self) -> bool {
-        let before = self.parking.cmpxchg(PARKABLE, PARKED, Relaxed);
-        before.is_ok() || before == Err(PARKED)
-    }
-
+    /// Runs one attempt of `futex()`, during which home may [park](super::parking) the thread.
     fn run_futex(&self, args: &Args) -> Result<i64> {
         // Only a poll restarts the clocks after a sleep of home, which a timeout needs.
-        if args[3] == 0 {
-            self.parking.store(PARKABLE, Relaxed);
-        }
+        let Some(parking) = self.parking.as_ref().filter(|_| args[3] == 0) else {
+            return Ok(self.thread.run_futex(args));
+        };
+        parking.begin_wait();
         let result = self.thread.run_futex(args);
-        if self.parking.xchg(0, Relaxed) == PARKED {
+        if parking.end_wait() {
             // Any frame makes home poll the thread again.
             let entries = JournalEntries::new(&[])?;
             self.rpc.stream().send(0, &Journal { entries })?;

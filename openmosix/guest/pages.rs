@@ -46,11 +46,9 @@ use crate::{
             PAGE,
             RUN, //
         },
-        task_slot::state_of,
         wait::poll_until,
         workqueue, //
     },
-    task_state::Role,
     wire::{
         life::Usage,
         pages::{
@@ -222,11 +220,13 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
     let thread = guest.threads().task(request.id);
     let task = thread.as_deref().unwrap_or(guest.task());
     let (minor_faults, major_faults) = sys::task::faults(task);
-    let is_asleep = sys::task::awaits_futex(task);
-    let is_parked = match state_of(task).map(|state| state.role()) {
-        Some(Role::Guest(thread)) => is_asleep && request.may_park != 0 && thread.park(),
-        _ => false,
+    // The count visits all threads, and home reads it only from the leader, which never parks.
+    let running = match request.may_park {
+        0 => sys::task::running_threads(task),
+        _ => 0,
     };
+    let is_asleep = sys::task::awaits_futex(task);
+    let is_parked = is_asleep && request.may_park != 0 && guest.threads().park(request.id);
     sys::task::set_guest_nice(task, shares::nice(guest.origin.node, request.nice));
     stream.send(
         frame.seq(),
@@ -237,7 +237,7 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
             peak: memory.peak(),
             minor_faults,
             major_faults,
-            running: u64::from(sys::task::running_threads(task)),
+            running: running.into(),
             asleep: is_asleep.into(),
             parked: is_parked.into(),
             clocks_stopped: sys::clocks::are_stopped(task).into(),

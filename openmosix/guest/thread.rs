@@ -4,6 +4,7 @@
 
 use super::{
     local::LocalCalls,
+    parking::Parking,
     rpc::HomeRpc,
     state::PrivateState,
     Guest, //
@@ -35,7 +36,6 @@ use kernel::{
     prelude::*,
     sync::{
         aref::ARef,
-        atomic::Atomic,
         Arc,
         Mutex,
         SetOnce,
@@ -67,8 +67,8 @@ pub(crate) struct GuestThread {
     pub(super) local: LocalCalls,
     /// The calls that need no [seccomp query](super::seccomp), once home has reported them.
     pub(super) allowed_calls: SetOnce<CallSet>,
-    /// Whether home may stop polling the thread, or has: see [`Self::park`].
-    pub(super) parking: Atomic<u32>,
+    /// `None` for the first thread, which is not in the thread table.
+    pub(super) parking: Option<Arc<Parking>>,
     /// Accessed only through [`Self::state`] and [`Self::update`], so that no guard escapes.
     #[pin]
     state: SpinLock<PrivateState>,
@@ -92,6 +92,7 @@ impl GuestThread {
         cpu: Option<Registers>,
         is_vfork_child: bool,
     ) -> Result<Arc<Self>> {
+        let parking = guest.threads().own_parking();
         let local = LocalCalls::new(guest.clone(), process.clone(), rpc.clone(), is_vfork_child);
         Arc::pin_init(
             pin_init!(Self {
@@ -105,7 +106,7 @@ impl GuestThread {
                 fault <- new_spinlock!(None),
                 local <- local,
                 allowed_calls: SetOnce::new(),
-                parking: Atomic::new(0),
+                parking,
                 state <- new_spinlock!(PrivateState::default(), "GuestThread::state"),
                 is_vfork_child,
             }),

@@ -4,6 +4,7 @@
 //!
 //! Locks: the spinlock `CallSlot::stream` nests inside `GuestThreads::entries`.
 
+use super::parking::Parking;
 use crate::{
     link::{
         stream::Stream,
@@ -45,6 +46,7 @@ struct GuestTask {
     state: CloneStatus,
     task: Option<ARef<Task>>,
     call: Arc<CallSlot>,
+    parking: Arc<Parking>,
 }
 
 /// Holds the call stream of a thread until the thread takes it.
@@ -174,6 +176,7 @@ impl GuestThreads {
             state: CloneStatus::Unknown,
             task: None,
             call: CallSlot::new()?,
+            parking: Arc::new(Parking::new(), GFP_KERNEL)?,
         };
         let result = change(&mut task)?;
         entries.push(task, GFP_KERNEL)?;
@@ -203,6 +206,20 @@ impl GuestThreads {
     pub(super) fn task(&self, id: u32) -> Option<ARef<Task>> {
         let entries = self.entries.lock();
         entries.iter().find(|entry| entry.id == id)?.task.clone()
+    }
+
+    /// Returns the parking state of the current task, if that is in the table.
+    pub(super) fn own_parking(&self) -> Option<Arc<Parking>> {
+        let is_current = |entry: &&GuestTask| entry.task.as_deref().is_some_and(task::is_current);
+        let entries = self.entries.lock();
+        entries.iter().find(is_current).map(|it| it.parking.clone())
+    }
+
+    /// Parks thread `id`, if it waits. Returns whether it is parked.
+    pub(super) fn park(&self, id: u32) -> bool {
+        let entries = self.entries.lock();
+        let entry = entries.iter().find(|entry| entry.id == id);
+        entry.is_some_and(|it| it.parking.park())
     }
 
     /// Returns all tasks in the table.

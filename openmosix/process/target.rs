@@ -437,6 +437,10 @@ impl Reservation {
 
     /// Returns whether the reservation has not timed out. Does not sleep.
     pub(super) fn is_recent(&self) -> bool {
-        self.since.elapsed().as_millis() < i64::from(limits::RESERVED_MS)
+        /// Milliseconds that each thread may add to the time until the process has stopped.
+        const THREAD_MS: i64 = 10;
+
+        let threads = self.target.threads.len() as i64;
+        self.since.elapsed().as_millis() < i64::from(limits::RESERVED_MS) + threads * THREAD_MS
     }
 }

@@ -220,7 +220,10 @@ impl ThreadGroup {
         let (_, id) = task::id(&task::current());
         let streams = &mut self.handoff.lock().streams;
         let at = streams.iter().position(|(its, _)| *its == id)?;
-        streams.remove(at).ok().map(|(_, stream)| stream)
+        // Thousands of threads take their streams, so the others must not be shifted.
+        let last = streams.len() - 1;
+        streams.swap(at, last);
+        streams.pop().map(|(_, stream)| stream)
     }
 
     /// Lets `round` pass. The other threads continue at home, or with `streams`.
