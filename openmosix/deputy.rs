@@ -77,6 +77,7 @@ use kernel::{
     new_mutex, new_spinlock,
     prelude::*,
     sync::{
+        atomic::Relaxed,
         Arc,
         Mutex,
         SpinLock, //
@@ -240,10 +241,14 @@ impl Deputy {
     }
 
     /// Returns whether the guest's node responds to a usage request for the current task. An
-    /// overloaded node may respond late.
+    /// overloaded node may respond late, or only to the threads that have asked first.
     fn node_responds(&self) -> bool {
-        let deadline = Deadline::ms(PEER_TIMEOUT_MS);
-        self.pages.usage_by(deadline).is_ok()
+        let replies = || self.pages.replies.load(Relaxed);
+        let (deadline, before) = (Deadline::ms(PEER_TIMEOUT_MS), replies());
+        match self.pages.usage_by(deadline) {
+            Err(error) => error == ETIMEDOUT && replies() != before,
+            Ok(_) => true,
+        }
     }
 
     /// Kills the current process, which cannot continue after `error`, unless a signal already has.

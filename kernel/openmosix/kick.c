@@ -97,6 +97,7 @@ struct late_kick {
  */
 static DEFINE_HASHTABLE(late_kicks, 6);
 static DEFINE_SPINLOCK(late_kicks_lock);
+static unsigned long nr_late_kicks;
 
 static void kick_again(struct timer_list *timer)
 {
@@ -109,11 +110,13 @@ static void kick_again(struct timer_list *timer)
 		if (test_tsk_thread_flag(kick->task, TIF_NOTIFY_RESUME) &&
 		    !(kick->quiesce_only && openmosix_awaits_futex(kick->task)) &&
 		    kick_once(kick->task)) {
-			kick->delay = min(2 * kick->delay, HZ / 8UL);
+			/* Thousands of threads may wait for their migration with a kick pending. */
+			kick->delay = min(2 * kick->delay, HZ / 8 * (1 + nr_late_kicks / 64));
 			mod_timer(timer, jiffies + kick->delay);
 			return;
 		}
 		hash_del(&kick->node);
+		nr_late_kicks--;
 	}
 	put_task_struct(kick->task);
 	kfree(kick);
@@ -144,6 +147,7 @@ static bool repeat_kick(struct task_struct *task, bool quiesce_only)
 	timer_setup(&kick->timer, kick_again, 0);
 	mod_timer(&kick->timer, jiffies + 1);
 	hash_add(late_kicks, &kick->node, (unsigned long)task);
+	nr_late_kicks++;
 	return true;
 }
 

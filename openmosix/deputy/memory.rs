@@ -73,7 +73,10 @@ use kernel::{
     new_spinlock,
     prelude::*,
     sync::{
-        atomic::Atomic,
+        atomic::{
+            Atomic,
+            Relaxed, //
+        },
         Arc,
         Mutex,
         SpinLock, //
@@ -93,6 +96,8 @@ pub(crate) struct PageStream {
     /// The sequence number of the last request. The mutex is held until the reply arrives.
     #[pin]
     last: KillableMutex<u64>,
+    /// The number of replies so far.
+    pub(super) replies: Atomic<u64>,
     is_over: Atomic<bool>,
     /// Held while pages of the guest are installed at home, or returned.
     #[pin]
@@ -129,6 +134,7 @@ impl PageStream {
                 stream,
                 token,
                 last <- new_killable_mutex!(0, "PageStream::last"),
+                replies: Atomic::new(0),
                 is_over: Atomic::new(false),
                 copying <- new_killable_mutex!((), "PageStream::copying"),
                 invalidating <- new_killable_mutex!((), "PageStream::invalidating"),
@@ -227,6 +233,7 @@ impl PageStream {
         loop {
             let recv = |deadline| self.stream.recv(Wait::Killable, deadline);
             let frame = retry::extended(deadline, &is_patient, recv)?;
+            self.replies.add(1, Relaxed);
             // Skip late replies to abandoned requests.
             if frame.seq() == *last {
                 return Ok(ReplyFrame::new(frame));

@@ -30,6 +30,14 @@ const REMIND_MS: u32 = 200;
 /// Milliseconds between counts of the blocked members.
 const POLL_MS: u32 = 2;
 
+/// Returns the multiple of [`REMIND_MS`] after which the latest arrival kicks the others. A kick
+/// visits all members, and all kicks together visit at most 500 or so in a second.
+fn reminder_pace(barrier: &Barrier) -> u32 {
+    let rank = barrier.arrived().max(1);
+    let crowd = 1 + barrier.members() / 64;
+    rank.saturating_mul(rank).saturating_mul(crowd)
+}
+
 /// The end of a member's wait.
 #[derive(Clone, Copy)]
 pub(crate) enum Verdict {
@@ -164,9 +172,9 @@ impl Rendezvous {
         mut deadline: Deadline,
         kick: Option<&dyn Fn()>,
     ) -> Result<Verdict> {
-        let (counted, rank) = {
+        let (counted, pace) = {
             let mut barrier = self.barrier.lock();
-            (barrier.arrive(round, vote), barrier.arrived().max(1))
+            (barrier.arrive(round, vote), reminder_pace(&barrier))
         };
         self.observers.wake_all();
         let poll = || {
@@ -179,8 +187,7 @@ impl Rendezvous {
         };
         let mut mode = wait;
         loop {
-            // A kick visits all members, so later arrivals kick less often.
-            let factor = if mode == wait { rank } else { 1 };
+            let factor = if mode == wait { pace } else { 1 };
             let slice = deadline.min(Deadline::ms(REMIND_MS.saturating_mul(factor)));
             let mut verdict = None;
             let woken = self.members.wait(mode, slice, || {

@@ -104,3 +104,14 @@ def idle_threads(cluster):
         worker = int(process.expect(r"running \d+\s").split()[1])
         stat = f"/proc/{process.pid}/task/{worker}/stat"
         until(lambda: home.read(stat), lambda: int(home.read(stat).rpartition(")")[2].split()[11]) > 100)
+
+
+@scenario("guest-cpus/most-threads", unequal=True, long=True, alone=True)
+def most_threads(cluster):
+    """A process with 4,096 threads leaves home, migrates to another node, and returns."""
+    with started(cluster) as job:
+        job.run("threads 4095")
+        for node in (SERVER, DESKTOP, "home"):
+            job.process.move(node, 3 * TRANSFER)
+        job.run("meet")
+        job.finish()
