@@ -6,7 +6,7 @@ from clustertest.kit import program_text
 from clustertest.patience import until
 from clustertest.scenario import scenario
 from fixtures.balance import balanced, watch, why
-from fixtures.room import DESKTOP, HOME, SERVER, TRANSFER, affinities, slice_limit, started
+from fixtures.room import DESKTOP, HOME, PROBE, SERVER, TRANSFER, Job, affinities, slice_limit, started
 
 SLEEPERS = program_text("resources/sleepers.py")
 
@@ -106,12 +106,16 @@ def idle_threads(cluster):
         until(lambda: home.read(stat), lambda: int(home.read(stat).rpartition(")")[2].split()[11]) > 100)
 
 
-@scenario("guest-cpus/most-threads", unequal=True, long=True, alone=True)
+@scenario("guest-cpus/most-threads", nodes=3, long=True, alone=True)
 def most_threads(cluster):
     """A process with 4,096 threads leaves home, migrates to another node, and returns."""
-    with started(cluster) as job:
+    # The default depends on the memory of a node. The limit of an ordinary user is lower still.
+    cluster.each(lambda node: node.write("/proc/sys/kernel/threads-max", "20000"))
+    with cluster[HOME].start([PROBE], tty=True) as process:
+        job = Job(process)
+        job.await_start()
         job.run("threads 4095")
-        for node in (SERVER, DESKTOP, "home"):
-            job.process.move(node, 3 * TRANSFER)
+        for node in (2, 3, "home"):
+            process.move(node, 3 * TRANSFER)
         job.run("meet")
         job.finish()
