@@ -14,7 +14,7 @@ SIMULATED = ("gossip_bytes_10", "gossip_bytes_10000")
 BURNERS = 16
 SPENT = "/proc/hpc/admin/spent"
 MESSAGES = 4                # that a node sends in a second, on average (Documentation/openmosix/internals/gossip.rst)
-MESSAGE = 24 + 8 + 16 * 112  # bytes at most: header of the frame, and a window of vectors
+MESSAGE = 24 + 8 + 16 * 164  # bytes at most: header of the frame, and a window of vectors
 SPREAD = 120                # seconds until the burners are on both nodes
 
 
