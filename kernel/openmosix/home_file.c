@@ -252,6 +252,11 @@ static int fetch_around(struct address_space *mapping, unsigned long addr, pgoff
 	wait_event_killable_timeout(home->fetched,
 				    is_cached(mapping, index) || begin_fetch(home, &fetch, index),
 				    SHARED_FETCH_TIMEOUT);
+	/* Thousands of threads may give up together, whose readahead would exhaust the memory. */
+	if (list_empty_careful(&fetch.link)) {
+		fetch.from = index;
+		fetch.end = index + 1;
+	}
 	if (!is_cached(mapping, index))
 		error = read_pages(mapping, addr, index, fetch.from, fetch.end);
 	/* Either node may have run out of memory before it reached the faulting page. */
