@@ -8,7 +8,7 @@
 //! A thread that wakes a futex without changing its value expects to find the waiters. So waiters
 //! are interrupted only after all other threads have stopped, and wait again before those resume.
 //!
-//! Locks: `ThreadGroup::handoff` is a leaf mutex.
+//! Locks: `ThreadGroup::parts` and `ThreadGroup::streams` are leaves.
 
 use super::rendezvous::Rendezvous;
 use crate::{
@@ -31,12 +31,14 @@ use crate::{
 };
 use kernel::{
     new_mutex,
+    new_spinlock,
     prelude::*,
     sync::{
         aref::ARef,
         atomic::Relaxed,
         Arc,
-        Mutex, //
+        Mutex,
+        SpinLock, //
     },
     task::Task, //
 };
@@ -62,14 +64,6 @@ pub(crate) struct ThreadPart {
 /// The call streams of threads, with their ids.
 pub(crate) type CallStreams = KVec<(u32, Stream)>;
 
-/// The data that the threads and their coordinator exchange.
-#[derive(Default)]
-struct Handoff {
-    /// A thread that is late for a round may leave a part behind, hence the round.
-    parts: KVec<(Round, ThreadPart)>,
-    streams: CallStreams,
-}
-
 /// See the module documentation.
 #[pin_data]
 pub(crate) struct ThreadGroup {
@@ -78,8 +72,13 @@ pub(crate) struct ThreadGroup {
     /// The threads that a migration has taken out of a futex wait.
     #[pin]
     futex_waiters: Rendezvous,
+    /// The images for the coordinator. A late thread may leave one behind, hence the round.
     #[pin]
-    handoff: Mutex<Handoff>,
+    parts: Mutex<KVec<(Round, ThreadPart)>>,
+    /// The streams from the coordinator. All threads take theirs at once, and with a mutex each
+    /// would wait for its predecessor's turn among thousands of runnable tasks.
+    #[pin]
+    streams: SpinLock<CallStreams>,
 }
 
 impl ThreadGroup {
@@ -88,7 +87,8 @@ impl ThreadGroup {
         pin_init!(Self {
             barrier <- Rendezvous::new(),
             futex_waiters <- Rendezvous::new(),
-            handoff <- new_mutex!(Handoff::default(), "ThreadGroup::handoff"),
+            parts <- new_mutex!(KVec::new(), "ThreadGroup::parts"),
+            streams <- new_spinlock!(KVec::new(), "ThreadGroup::streams"),
         })
     }
 
@@ -202,12 +202,12 @@ impl ThreadGroup {
 
     /// Leaves the image of the current thread for the coordinator of `round`.
     pub(crate) fn add_part(&self, round: Round, part: ThreadPart) -> Result {
-        Ok(self.handoff.lock().parts.push((round, part), GFP_KERNEL)?)
+        Ok(self.parts.lock().push((round, part), GFP_KERNEL)?)
     }
 
     /// Takes the images of the threads that have arrived in `round`.
     pub(super) fn take_parts(&self, round: Round) -> Result<KVec<ThreadPart>> {
-        let all = core::mem::take(&mut self.handoff.lock().parts);
+        let all = core::mem::take(&mut *self.parts.lock());
         let mut parts = KVec::with_capacity(all.len(), GFP_KERNEL)?;
         for (_, part) in all.into_iter().filter(|(its, _)| *its == round) {
             parts.push(part, GFP_KERNEL)?;
@@ -218,7 +218,7 @@ impl ThreadGroup {
     /// Takes the current thread's call stream to its new node. There is none after a return home.
     pub(super) fn take_stream(&self) -> Option<Stream> {
         let (_, id) = task::id(&task::current());
-        let streams = &mut self.handoff.lock().streams;
+        let streams = &mut *self.streams.lock();
         let at = streams.iter().position(|(its, _)| *its == id)?;
         // Thousands of threads take their streams, so the others must not be shifted.
         let last = streams.len() - 1;
@@ -228,15 +228,15 @@ impl ThreadGroup {
 
     /// Lets `round` pass. The other threads continue at home, or with `streams`.
     pub(super) fn resume(&self, round: Round, streams: CallStreams) {
-        let parts = KVec::new();
-        let unused = core::mem::replace(&mut *self.handoff.lock(), Handoff { parts, streams });
+        let parts = core::mem::take(&mut *self.parts.lock());
+        let streams = core::mem::replace(&mut *self.streams.lock(), streams);
         self.barrier.update(|barrier| barrier.decide(round, true));
-        drop(unused);
+        drop((parts, streams));
     }
 
     /// Fails `round`, unless it has ended. The threads continue where they were.
     pub(super) fn abort(&self, round: Round) {
-        self.handoff.lock().parts.retain(|(its, _)| *its != round);
+        self.parts.lock().retain(|(its, _)| *its != round);
         self.barrier.update(|barrier| barrier.decide(round, false));
     }
 
