@@ -35,7 +35,6 @@ use crate::{
         Process, //
     },
     sys::{
-        self,
         boost::PriorityBoost,
         cpu::{
             self,
@@ -46,10 +45,7 @@ use crate::{
         task, //
     },
     wire::{
-        bypass::{
-            Collect,
-            Lend, //
-        },
+        bypass::Lend,
         life::{
             Fault,
             MemoryRequest,
@@ -322,17 +318,11 @@ impl Deputy {
         mut sink: impl FnMut(Frame) -> Result<u64, MigrationError>,
     ) -> Result<u64, MigrationError> {
         let home = cluster::id_self().unwrap_or(self.node);
-        let lanes = lanes::count(self.pages.size.needed(), [home, self.node]);
-        if lanes == 1 {
+        let (lend, collect) = lanes::plan(self.pages.size.needed(), self.node, home);
+        if collect.lanes == 1 {
             return self.recv_memory(sink);
         }
-        let (ticket, target, source) = (sys::crypto::random(), home.get(), self.node.get());
-        self.lend_memory(&Lend { ticket, target })?;
-        let collect = Collect {
-            ticket,
-            source,
-            lanes,
-        };
+        self.lend_memory(&lend)?;
         let Ok(mut lanes) = Lanes::open(&self.stream, collect) else {
             return self.recv_memory(sink);
         };

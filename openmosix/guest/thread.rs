@@ -79,7 +79,7 @@ pub(crate) struct GuestThread {
 
 impl GuestThread {
     /// Returns whether the home node sleeps or has only just woken, so that a timeout means nothing.
-    pub(crate) fn is_home_excused(&self) -> bool {
+    pub(crate) fn is_link_patient(&self) -> bool {
         self.rpc.stream().connection().is_patient()
     }
 

@@ -24,6 +24,7 @@ use crate::{
         Wait, //
     },
     sys::{
+        crypto,
         monitor::Monitor,
         workqueue, //
     },
@@ -31,6 +32,7 @@ use crate::{
         bypass::{
             Collect,
             LaneEnd,
+            Lend,
             Redeem,
             MAX_LANES, //
         },
@@ -68,9 +70,24 @@ pub(crate) struct Lanes {
     taken: u64,
 }
 
+/// Returns the messages for the source and for the target of `bytes` of memory.
+pub(crate) fn plan(bytes: u64, source: NodeId, target: NodeId) -> (Lend, Collect) {
+    let ticket = crypto::random();
+    let lend = Lend {
+        ticket,
+        target: target.get(),
+    };
+    let collect = Collect {
+        ticket,
+        source: source.get(),
+        lanes: count(bytes, [source, target]),
+    };
+    (lend, collect)
+}
+
 /// Returns the number of lanes for `bytes` of memory between two nodes. Each needs a processor on
 /// both.
-pub(crate) fn count(bytes: u64, nodes: [NodeId; 2]) -> u16 {
+fn count(bytes: u64, nodes: [NodeId; 2]) -> u16 {
     let cpus = |node| {
         cluster::with(|balancer| match balancer.view.get(node) {
             Some(member) => member.vector.processors.count(),

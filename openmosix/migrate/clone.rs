@@ -230,7 +230,7 @@ pub(super) fn connect_to_deputy(
     let (_, id) = sys::task::id(&me);
     let deadline = Deadline::ms(limits::PEER_TIMEOUT_MS);
     let await_stream = |deadline| guest.threads().await_stream(id, deadline);
-    let stream = retry::extended(deadline, || parent.is_home_excused(), await_stream)?;
+    let stream = retry::extended(deadline, || parent.is_link_patient(), await_stream)?;
     let rpc = HomeRpc::new(stream.clone())?;
     let deadline = deadline.max(Deadline::ms(limits::ANSWER_MS));
     let pid = is_child

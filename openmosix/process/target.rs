@@ -50,6 +50,7 @@ use crate::{
         },
         id::NodeId,
         image::{
+            ImageStart,
             Installed,
             THREADS, //
         },
@@ -309,13 +310,13 @@ fn join_threads(
         return Ok(streams);
     }
     let ids = sys::task::other_threads(&process.leader(), count)?;
-    // The target does not wait for ever. The remaining streams are opened later.
-    let deadline = Deadline::ms(limits::AGREED_MS / 4 * 3);
-    for id in ids
-        .into_iter()
-        .filter(|id| *id != leader)
-        .take_while(|_| !deadline.is_over())
-    {
+    let mut reminder = Deadline::ms(limits::RESERVED_MS);
+    for id in ids.into_iter().filter(|id| *id != leader) {
+        // Thousands of handshakes may take longer than the target waits for a frame.
+        if reminder.is_over() {
+            first.send(0, &ImageStart {})?;
+            reminder = Deadline::ms(limits::RESERVED_MS);
+        }
         let stream = Stream::new(dial(first.connection().peer())?, first.epoch());
         // Sequence number 0 asks for no answer.
         stream.send(0, &prepare::Join { token, id })?;

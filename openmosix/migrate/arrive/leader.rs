@@ -484,13 +484,17 @@ fn await_commit(arrival: &Arrival, pages: u64) -> Result {
     stream.recv_message(Deadline::ms(RESUME_MS), |_: Resume| Ok(()))
 }
 
-/// Waits for the first frame of an image. Returns `ECANCELED` if none arrives, because the process
+/// Waits for the first frame with content. Returns `ECANCELED` if none arrives, because the process
 /// has exited or is not migrating after all.
 fn first(stream: &Stream) -> Result<Frame> {
-    next(stream).map_err(|error| match error {
-        error if error == ECONNRESET || error == ETIMEDOUT => ECANCELED,
-        error => error,
-    })
+    loop {
+        match next(stream) {
+            // Home repeats this frame while it connects the threads.
+            Ok(frame) if frame.kind() == Kind::ImageStart => {}
+            Err(error) if error == ECONNRESET || error == ETIMEDOUT => return Err(ECANCELED),
+            received => return received,
+        }
+    }
 }
 
 fn next(stream: &Stream) -> Result<Frame> {

@@ -54,10 +54,6 @@ use crate::{
         TaskState, //
     },
     wire::{
-        bypass::{
-            Collect,
-            Lend, //
-        },
         id::NodeId,
         image::ImageEnd, //
     },
@@ -184,20 +180,10 @@ fn send_memory(
     together: Together,
 ) -> Result<u64, MigrationError> {
     let home = cluster::id_self().ok_or(MigrationError::Disabled)?;
-    let lanes = lanes::count(private, [home, target.node]);
-    if lanes > 1 && !target.is_start() {
+    let (lend, collect) = lanes::plan(private, home, target.node);
+    if collect.lanes > 1 && !target.is_start() {
         drop(together);
-        let ticket = sys::crypto::random();
-        let terms = Lend {
-            ticket,
-            target: target.node.get(),
-        };
-        let loan = Loan::new(mm, terms)?;
-        let collect = Collect {
-            ticket,
-            source: home.get(),
-            lanes,
-        };
+        let loan = Loan::new(mm, lend)?;
         let collected = target.collect(&collect);
         loan.check()?;
         if let Some(pages) = collected? {

@@ -33,13 +33,8 @@ use crate::{
         target::Target,
         Destination, //
     },
-    sys,
     task_state::TaskState,
     wire::{
-        bypass::{
-            Collect,
-            Lend, //
-        },
         id::NodeId,
         image::ImageEnd,
         Kind, //
@@ -129,16 +124,9 @@ fn attempt(
 /// Has the target get the pages from the source. Returns their number, or `None` if home has to
 /// forward them.
 fn bypass(source: &Deputy, target: &Target, bytes: u64) -> Result<Option<u64>, MigrationError> {
-    let ticket = sys::crypto::random();
-    source.lend_memory(&Lend {
-        ticket,
-        target: target.node.get(),
-    })?;
-    target.collect(&Collect {
-        ticket,
-        source: source.node().get(),
-        lanes: lanes::count(bytes, [source.node(), target.node]),
-    })
+    let (lend, collect) = lanes::plan(bytes, source.node(), target.node);
+    source.lend_memory(&lend)?;
+    target.collect(&collect)
 }
 
 /// Forwards the pages from the source to the target. Returns their number.
