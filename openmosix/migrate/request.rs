@@ -144,9 +144,11 @@ fn try_reserve(
                 // The family cannot move without the member, which must not run.
                 return Err(MigrationError::SHARED);
             }
+            // A migration is recorded before its last deputy ends the page stream.
+            let is_outdated = || deputy.pages().is_over() || process.node() != deputy.node().get();
             match deputy.resident(process) {
-                // The process has just returned, or has executed another program.
-                Err(_) if deputy.pages().is_over() => Ok(None),
+                // The process has just left that node, or has executed another program.
+                Err(_) if is_outdated() => Ok(None),
                 resident => reserve(resident?).map(Some),
             }
         }
