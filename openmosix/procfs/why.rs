@@ -82,6 +82,9 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
     if let Some(bytes) = process.and_then(Process::too_large_for_home) {
         seq_print!(to, "too_large_for_home: {}\n", bytes);
     }
+    if process.is_some_and(Process::exceeds_group) {
+        seq_print!(to, "exceeds_cgroup: 1\n");
+    }
     if let Some(share) = process.and_then(Process::share) {
         seq_print!(to, "wants: {}.{:02}\n", share / 100, share % 100);
     }

@@ -42,6 +42,12 @@ impl Process {
         needed.filter(|bytes| exceeds_group || !room::fits_home(*bytes))
     }
 
+    /// Returns whether the process is away, and exceeds the limit of its control group at home.
+    pub(crate) fn exceeds_group(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.node != 0 && inner.placing.exceeds_group
+    }
+
     /// Returns whether the process is at home, or could return there now.
     pub(crate) fn fits_home(&self) -> bool {
         self.too_large_for_home().is_none()

@@ -99,6 +99,8 @@ pub enum Error {
     NoNode(u16),
     /// The node is configured but cannot be reached.
     NodeDown(u16),
+    /// This node has announced its sleep, and cannot be reached.
+    NodeAsleep(u16),
     /// A process did not move.
     NotMoved {
         /// The process.
@@ -180,6 +182,7 @@ impl Error {
             Self::Off
             | Self::NoNode(_)
             | Self::NodeDown(_)
+            | Self::NodeAsleep(_)
             | Self::NoAnswer(_)
             | Self::NotMoved { unreachable: true, .. } => Exit::Unreachable,
             Self::Io { source, .. } => match source.kind() {
@@ -221,6 +224,7 @@ impl fmt::Display for Error {
             Self::Off => f.write_str("openMosix is off on this node"),
             Self::NoNode(id) => write!(f, "node {id} is not configured"),
             Self::NodeDown(id) => write!(f, "node {id} is unreachable"),
+            Self::NodeAsleep(id) => write!(f, "node {id} is asleep"),
             Self::NotMoved { pid, target, reason, .. } => {
                 write!(f, "process {pid} did not move to {target}: {reason}")
             }

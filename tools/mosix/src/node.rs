@@ -179,7 +179,11 @@ impl System {
 
     /// Fail unless node `id` is configured and can be reached.
     pub fn require_up(&self, id: u16) -> Result<()> {
-        if self.status(id)?.is_up() { Ok(()) } else { Err(Error::NodeDown(id)) }
+        match self.status(id)?.is_up() {
+            true => Ok(()),
+            false if self.is_asleep(id) => Err(Error::NodeAsleep(id)),
+            false => Err(Error::NodeDown(id)),
+        }
     }
 
     /// The node that a number, a name of a host or an address stands for.

@@ -98,6 +98,7 @@ enum Refusal {
     TooSmall,
     Incompatible,
     Down,
+    Asleep,
     Full,
     Closed,
     Unreachable,
@@ -263,6 +264,7 @@ impl<'a> Search<'a> {
                 Some(Some(Refusal::Closed | Refusal::Unreachable)) if is_small => Refusal::TooSmall,
                 Some(Some(refusal)) => refusal,
                 None if self.awaited.contains(&node.id) => Refusal::Unreachable,
+                None if node.asleep => Refusal::Asleep,
                 None => Refusal::Down,
             };
             refused.push((node, refusal));
@@ -321,6 +323,7 @@ impl<'a> Search<'a> {
         }
         causes.extend(clause(refused, Refusal::Incompatible, "incompatible"));
         causes.extend(clause(refused, Refusal::Down, "down"));
+        causes.extend(clause(refused, Refusal::Asleep, "asleep"));
         if refused.iter().any(|(_, refusal)| *refusal != Refusal::TooSmall) {
             remedies.push("see 'openmosix status'");
         }

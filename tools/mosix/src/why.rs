@@ -43,6 +43,9 @@ pub struct Account {
     /// The memory in bytes of a process that is away and does not fit at home.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub too_large_for_home: Option<u64>,
+    /// That memory exceeds the limit of the process's control group at home.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub exceeds_cgroup: bool,
     /// The last decisions, newest first.
     pub decided: Vec<Decision>,
 }
@@ -93,6 +96,7 @@ impl Account {
                 "calls_forwarded" => account.calls_forwarded = value.parse().ok(),
                 "calls_overhead_us" => account.calls_overhead_us = value.parse().ok(),
                 "cache_off" => account.cache_off = Some(value.to_string()),
+                "exceeds_cgroup" => account.exceeds_cgroup = value == "1",
                 "too_large_for_home" => account.too_large_for_home = value.parse().ok(),
                 "decided" => account.decided.extend(Decision::parse(value)),
                 _ => {}

@@ -403,19 +403,21 @@ impl Mosrun {
             (Some(nodes), _) => shuffled(nodes.ids().map(Place::Node).collect())?,
             (None, node) => node.into_iter().collect(),
         };
+        let is_outage =
+            |error: &Error| matches!(error, Error::NodeDown(_) | Error::NodeAsleep(_) | Error::Off);
         let mut refusal = None;
         for target in wanted {
             let target = system.as_seen_here(target)?;
             match system.require_reachable(target) {
                 Ok(()) => return Ok(Some(target)),
                 // A node that exists and is down tells more than one that does not exist.
-                Err(error @ (Error::NodeDown(_) | Error::Off)) => refusal = Some(error),
+                Err(error) if is_outage(&error) => refusal = Some(error),
                 Err(error) => refusal = refusal.or(Some(error)),
             }
         }
         match refusal {
             None => Ok(None),
-            Some(error @ (Error::NodeDown(_) | Error::Off)) if self.fallback => {
+            Some(error) if self.fallback && is_outage(&error) => {
                 say("mosrun", format_args!("{error}; starting on the current node"));
                 Ok(None)
             }

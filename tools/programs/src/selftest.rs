@@ -84,10 +84,14 @@ impl SelftestOptions {
     fn test(&self, system: &System, node: &Node) -> Peer {
         let mut peer = Peer::new(describe(system, node));
         if !node.up {
-            peer.obstacles.push(Warning {
-                what: "the node is unreachable".into(),
-                cure: "check that the machine is up and that openMosix is running on it".into(),
-            });
+            let (what, cure) = match node.asleep {
+                true => ("the node is asleep", "wake the machine"),
+                false => (
+                    "the node is unreachable",
+                    "check that the machine is up and that openMosix is running on it",
+                ),
+            };
+            peer.obstacles.push(Warning { what: what.into(), cure: cure.into() });
             return peer;
         }
         // Unlike the program's path, this link survives an upgrade of the package.

@@ -64,6 +64,8 @@ struct Oversized {
     size: u64,
     /// The node where a process of this node runs; `None` for a guest.
     away_on: Option<u16>,
+    /// The obstacle at home is the limit of its control group.
+    exceeds_cgroup: bool,
 }
 
 impl fmt::Display for Oversized {
@@ -73,6 +75,10 @@ impl fmt::Display for Oversized {
         let name = self.name.replace(char::is_control, "?");
         write!(f, "process {pid} ({name}) of node {home} uses {}", size::format(self.size))?;
         match self.away_on {
+            Some(node) if self.exceeds_cgroup => write!(
+                f,
+                " on node {node}, more than its control group allows at home; raise MemoryMax="
+            )?,
             Some(node) => write!(f, " on node {node} and does not fit at home; free memory here")?,
             None => write!(f, " and fits on no other node; make room on one")?,
         }
@@ -118,6 +124,7 @@ impl System {
             name: guest.comm,
             size: guest.stats.resident,
             away_on: None,
+            exceeds_cgroup: false,
         });
         asleep.chain(oversized.map(Cause::NoRoom)).map(Stranded).collect()
     }
@@ -125,9 +132,11 @@ impl System {
     fn stranded_away(&self, pid: u32) -> Option<Stranded> {
         let process = self.process(pid).ok()?;
         let Place::Node(node) = process.place().ok()? else { return None };
-        let size = process.account().ok()?.too_large_for_home?;
+        let account = process.account().ok()?;
+        let (size, exceeds_cgroup) = (account.too_large_for_home?, account.exceeds_cgroup);
         let (home, name) = (self.me().ok()??, process.name().ok()?);
-        Some(Stranded(Cause::NoRoom(Oversized { home, pid, name, size, away_on: Some(node) })))
+        let away_on = Some(node);
+        Some(Stranded(Cause::NoRoom(Oversized { home, pid, name, size, away_on, exceeds_cgroup })))
     }
 }
 
@@ -233,5 +242,9 @@ mod tests {
         assert_eq!(error, format!("1 process is still away{line}"));
         assert!(system.drain(None, || false, |_| ()).unwrap_err().to_string().ends_with(line));
         system.leave(Leave::Expel, None, |_| ()).unwrap();
+
+        tree.write("proc/42/why", "node: 2\nwhy: best\ntoo_large_for_home: 9\nexceeds_cgroup: 1\n");
+        let error = system.leave(Leave::Bring, None, |_| ()).unwrap_err().to_string();
+        assert!(error.contains("its control group allows at home; raise MemoryMax=,"), "{error}");
     }
 }

@@ -108,10 +108,14 @@ impl Why {
                 let _ = writeln!(text, "system calls as a guest: {calls}");
             }
             if let Some(size) = account.too_large_for_home.map(bytes) {
+                let (obstacle, remedy) = match account.exceeds_cgroup {
+                    true => ("exceed the limit of its control group", "that limit is raised"),
+                    false => ("do not fit there", "the home node has room"),
+                };
                 let _ = writeln!(
                     text,
-                    "the process cannot return home: its {size} of memory do not fit there\n  \
-                     bring and drain leave it where it is until the home node has room"
+                    "the process cannot return home: its {size} of memory {obstacle}\n  \
+                     bring and drain leave it where it is until {remedy}"
                 );
             }
             if let Some(word) = &account.cache_off {
