@@ -203,6 +203,11 @@ impl Process {
         inner.conclude(&leader, timer.failed(error));
     }
 
+    /// Returns whether the request whose target a worker is contacting has been withdrawn.
+    pub(super) fn is_request_withdrawn(&self) -> bool {
+        matches!(self.inner.lock().requests.pending, Pending::Cancelled)
+    }
+
     /// Waits until no worker is contacting a target for this process. A target takes a second
     /// reservation for a process as the end of the first.
     pub(crate) fn await_reservation(&self) -> Result {

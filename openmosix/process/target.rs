@@ -311,7 +311,14 @@ fn join_threads(
     }
     let ids = sys::task::other_threads(&process.leader(), count)?;
     let mut reminder = Deadline::ms(limits::RESERVED_MS);
+    let limit = Deadline::ms(limits::THREADS_JOIN_MS);
     for id in ids.into_iter().filter(|id| *id != leader) {
+        if limit.is_over() {
+            return Err(ETIMEDOUT);
+        }
+        if process.is_request_withdrawn() {
+            break;
+        }
         // Thousands of handshakes may take longer than the target waits for a frame.
         if reminder.is_over() {
             first.send(0, &ImageStart {})?;
@@ -354,6 +361,9 @@ fn describe(
     stream: &Stream,
     resident: u64,
 ) -> Result<prepare::Prepare, MigrationError> {
+    /// The kernel memory of a guest's thread: its stack, its task and its connection.
+    const THREAD_BYTES: u64 = 48 << 10;
+
     let (leader, offer) = (process.leader(), process.offer());
     // The balancer's offer for one member covers the whole family.
     let family = process.family();
@@ -364,6 +374,7 @@ fn describe(
         process.share().unwrap_or(PROCESS)
     };
     let (namespace, id) = sys::task::id(&leader);
+    let other_threads = u64::from(process.threads().count().saturating_sub(1));
     Ok(prepare::Prepare {
         kernel: machine::kind(),
         isa: (*cluster::isa::own()).into(),
@@ -372,7 +383,7 @@ fn describe(
         flags: prepare::PrepareFlag::Ordered.only_if(offer.is_none_or(|it| it.ordered)),
         pid: u32::try_from(leader.tgid()).unwrap_or(0),
         epoch: stream.epoch(),
-        resident,
+        resident: resident.saturating_add(other_threads * THREAD_BYTES),
         believed: offer.map_or(0, |offer| offer.believed),
         share: offer.map_or(share, |offer| offer.share),
         nice: sys::task::nice_away(&leader),

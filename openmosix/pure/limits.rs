@@ -75,6 +75,9 @@ pub const AGREED_MS: u32 = IMAGE_PART_MS;
 /// The time for which the source relies on the target's `Ready`.
 pub const RESERVED_MS: u32 = 10_000;
 
+/// The time in which the source must open the call streams of all threads.
+pub const THREADS_JOIN_MS: u32 = 600_000;
+
 /// The timeout for polling a guest's usage. The deputy reads nothing else meanwhile.
 pub const USAGE_POLL_MS: u32 = 5_000;
 

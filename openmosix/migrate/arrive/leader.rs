@@ -487,7 +487,8 @@ fn await_commit(arrival: &Arrival, pages: u64) -> Result {
 /// Waits for the first frame with content. Returns `ECANCELED` if none arrives, because the process
 /// has exited or is not migrating after all.
 fn first(stream: &Stream) -> Result<Frame> {
-    loop {
+    let limit = Deadline::ms(limits::THREADS_JOIN_MS + limits::AGREED_MS);
+    while !limit.is_over() {
         match next(stream) {
             // Home repeats this frame while it connects the threads.
             Ok(frame) if frame.kind() == Kind::ImageStart => {}
@@ -495,6 +496,7 @@ fn first(stream: &Stream) -> Result<Frame> {
             received => return received,
         }
     }
+    Err(ECANCELED)
 }
 
 fn next(stream: &Stream) -> Result<Frame> {
@@ -546,7 +548,6 @@ impl ArrivedParts {
     fn take(&mut self, stream: &Stream, frame: Frame) -> Result<bool> {
         let home = stream.connection().peer();
         match frame.kind() {
-            Kind::ImageStart => {}
             Kind::Task => {
                 let task = TaskImage::read(&frame)?;
                 task.install_clocks()?;

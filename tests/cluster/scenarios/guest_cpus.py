@@ -9,6 +9,7 @@ from fixtures.balance import balanced, watch, why
 from fixtures.room import DESKTOP, HOME, PROBE, SERVER, TRANSFER, Job, affinities, slice_limit, started
 
 SLEEPERS = program_text("resources/sleepers.py")
+THREADS_MAX = "/proc/sys/kernel/threads-max"
 
 
 @scenario("guest-cpus/apart", unequal=True, debug=True)
@@ -108,14 +109,19 @@ def idle_threads(cluster):
 
 @scenario("guest-cpus/most-threads", nodes=3, long=True, alone=True)
 def most_threads(cluster):
-    """A process with 4,096 threads leaves home, migrates to another node, and returns."""
-    # The default depends on the memory of a node. The limit of an ordinary user is lower still.
-    cluster.each(lambda node: node.write("/proc/sys/kernel/threads-max", "20000"))
-    with cluster[HOME].start([PROBE], tty=True) as process:
-        job = Job(process)
-        job.await_start()
-        job.run("threads 4095")
-        for node in (2, 3, "home"):
-            process.move(node, 3 * TRANSFER)
-        job.run("meet")
-        job.finish()
+    """A user's process with 4,096 threads leaves home, migrates to another node, and returns."""
+    # Both limits depend on the memory of a node.
+    before = cluster.each(lambda node: node.read(THREADS_MAX))
+    cluster.each(lambda node: node.write(THREADS_MAX, "20000"))
+    launcher = ["prlimit", "--nproc=10000", "setpriv", "--reuid=1000", "--regid=1000", "--clear-groups"]
+    try:
+        with cluster[HOME].start([*launcher, PROBE], tty=True) as process:
+            job = Job(process)
+            job.await_start()
+            job.run("threads 4095")
+            for node in (2, 3, "home"):
+                process.move(node, 3 * TRANSFER)
+            job.run("meet")
+            job.finish()
+    finally:
+        cluster.each(lambda node: node.write(THREADS_MAX, before[node.number]))
