@@ -13,6 +13,7 @@
 //!
 //! Locks: only killable mutexes are held while the deputy waits for its guest.
 
+mod access;
 mod bandwidth;
 pub(crate) mod clone;
 mod copies;
@@ -26,6 +27,7 @@ mod needs_home;
 mod recall;
 pub(crate) mod receive;
 mod reply;
+mod robust;
 mod seccomp;
 pub(crate) mod serve;
 pub(crate) mod shmem;
@@ -89,6 +91,7 @@ use local::{
 };
 use memory::PageStream;
 use mirror::GuestMirror;
+use robust::RobustFutexes;
 use state::DeputyState;
 use window::ArgumentWindow;
 
@@ -128,6 +131,8 @@ pub(crate) struct Deputy {
     window: ArgumentWindow,
     #[pin]
     local: LocalPermit,
+    #[pin]
+    robust_futexes: RobustFutexes,
 }
 
 /// The arguments of [`Deputy::new`] that the deputies of an address space share.
@@ -174,6 +179,7 @@ impl Deputy {
                 outbox <- new_mutex!(LazyVec::default(), "Deputy::outbox"),
                 window <- ArgumentWindow::new(),
                 local <- LocalPermit::new(*node, *is_vfork_child),
+                robust_futexes <- RobustFutexes::new(),
             }),
             GFP_KERNEL,
         )
@@ -326,6 +332,11 @@ impl Deputy {
     fn elapsed_ns(&self) -> u64 {
         let passed = machine::now_ns().saturating_sub(self.since_ns);
         u64::try_from(passed).unwrap_or(0)
+    }
+
+    /// Releases the robust mutexes that the exiting thread holds in home-resident memory.
+    pub(crate) fn release_futexes(&self) {
+        self.robust_futexes.release(self.mm());
     }
 
     /// Ends the guest after the process has exited or returned home.

@@ -10,6 +10,7 @@
 //! Locks: see Documentation/openmosix/internals/locking.rst. Only `Guest::layout` and the killable
 //! mutexes of connections are held across network I/O.
 
+mod access;
 pub(crate) mod binding;
 mod clocks;
 pub(crate) mod clone;
@@ -33,6 +34,7 @@ pub(crate) mod shmem;
 mod shortage;
 mod slice;
 mod state;
+mod stub;
 pub(crate) mod table;
 pub(crate) mod thread;
 pub(crate) mod thread_table;
@@ -150,6 +152,8 @@ pub(crate) struct Guest {
     /// which run first at home and then here.
     #[pin]
     layout: KillableMutex<()>,
+    #[pin]
+    stub_gate: stub::StubGate,
     /// The CPU time of the process.
     cpu_clock: HomeCpuClock,
     home: HomeTraits,
@@ -195,7 +199,8 @@ impl Guest {
     /// Takes `layout`. The holder may be frozen while it waits for home, so this wait must be
     /// freezable too. The caller holds no locks.
     fn lock_layout(&self) -> Result<KillableMutexGuard<'_, ()>> {
-        self.layout.enter(Wait::Freezable, Deadline::NEVER)
+        let guard = self.layout.enter(Wait::Freezable, Deadline::NEVER)?;
+        self.stub_gate.await_open().map(|()| guard)
     }
 
     /// Creates a guest for the current task, whose address space must be complete.
@@ -221,6 +226,7 @@ impl Guest {
                 threads,
                 channels,
                 layout <- new_killable_mutex!((), "Guest::layout"),
+                stub_gate <- stub::StubGate::new(),
                 cpu_clock: HomeCpuClock::new(),
                 home,
                 fs_version: local::FsVersion::new(),

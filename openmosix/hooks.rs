@@ -199,6 +199,10 @@ pub(crate) extern "C" fn __openmosix_exec(secure: bool) {
 /// `task` is current, and has `PF_EXITING`.
 #[export]
 pub(crate) unsafe extern "C" fn __openmosix_exit(task: *mut bindings::task_struct) {
+    // SAFETY: The borrow ends before the state is taken. Page faults need the state.
+    if let Some(Role::Deputy(deputy)) = unsafe { current_state() }.map(TaskState::role) {
+        deputy.release_futexes();
+    }
     // SAFETY: By the safety requirements. No hook that borrows the state returns after this one.
     let state = unsafe { sys::task_slot::take(&*task.cast()) };
     if sys::task::is_process(&sys::task::current()) {

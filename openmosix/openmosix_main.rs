@@ -35,6 +35,7 @@
 //! queries      the calls that a frozen process makes for a tool
 //! files        the rules of oMFS for exports, users, locks and retransmissions
 //! dialogue     the order of calls, signals, pauses and recalls between a deputy and its guest
+//! access       the instructions of a guest whose memory operand is at home
 //! local        the descriptors that a guest uses without a round trip
 //! names        the cache of path lookups
 //! lease        the right of a node to cache a file

@@ -21,6 +21,7 @@ macro_rules! safe_calls {
     )* };
 }
 
+pub(crate) mod access;
 pub(crate) mod address;
 pub(crate) mod atomic;
 pub(crate) mod boost;

@@ -9,6 +9,7 @@
 #include <linux/fsnotify_backend.h>
 #include <linux/magic.h>
 #include <linux/once.h>
+#include <linux/openmosix/access.h>
 #include <linux/openmosix/descriptors.h>
 #include <linux/openmosix/home_file.h>
 #include <linux/openmosix/landlock.h>
@@ -447,4 +448,15 @@ int __openmosix_share_file(struct pid *pid, struct file *file)
 		put_task_struct(task);
 	}
 	return __openmosix_recall_file(file_inode(file), true);
+}
+
+/**
+ * openmosix_is_regular_file - check whether a descriptor of the current task is a regular file
+ * @fd: the descriptor
+ */
+bool openmosix_is_regular_file(u32 fd)
+{
+	CLASS(fd, file)(fd);
+
+	return !fd_empty(file) && S_ISREG(file_inode(fd_file(file))->i_mode);
 }

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * futex() across a migration: timeouts on another node's clock, and restarts.
+ * futex() across a migration: timeouts on another node's clock, restarts, and robust futexes.
  */
 #include <linux/futex.h>
+#include <linux/openmosix/access.h>
 #include <linux/openmosix/clocks.h>
 #include <linux/openmosix/cpu.h>
 #include <linux/openmosix/kick.h>
@@ -104,4 +105,36 @@ u64 openmosix_futex_waited(u64 timeout)
 	    !timespec64_valid(&time))
 		return 0;
 	return max(timespec64_to_ktime(time) - max(end - ktime_get(), 0), 0);
+}
+
+/**
+ * openmosix_pending_futex - get the robust futex that the current thread is locking or unlocking
+ *
+ * Return: the user address of the futex word, or 0.
+ */
+u64 openmosix_pending_futex(void)
+{
+	struct robust_list_head head;
+
+	if (!current->futex.robust_list ||
+	    copy_from_user(&head, current->futex.robust_list, sizeof(head)) || !head.list_op_pending)
+		return 0;
+	return ((unsigned long)head.list_op_pending & ~FUTEX_ROBUST_MOD_MASK) + head.futex_offset;
+}
+
+/**
+ * openmosix_futex_owner_id - get the ID by which a futex names the current deputy as its owner
+ */
+u32 openmosix_futex_owner_id(void)
+{
+	return task_pid_vnr(current);
+}
+
+/**
+ * openmosix_wake_futex - wake one waiter of a shared futex
+ * @addr: its user address
+ */
+void openmosix_wake_futex(u64 addr)
+{
+	do_futex(u64_to_user_ptr(addr), FUTEX_WAKE, 1, NULL, NULL, 0, 0);
 }

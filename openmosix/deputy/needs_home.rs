@@ -7,10 +7,12 @@ use crate::{
     process::Process,
     sys::{
         self,
+        mm::HOME_RESIDENT,
         signal, //
     },
     syscall::{
         self,
+        pointers,
         Args,
         CallOp,
         SocketData,
@@ -19,14 +21,19 @@ use crate::{
     wire::call::{
         Call,
         CallFlag, //
-    }, //
+    },
 };
 use kernel::bindings;
+
+/// The size of the largest writable file mapping that a guest creates if it cannot return. Every
+/// access costs a round trip, so a larger one is refused.
+const MAX_REMOTE_MAPPING: u64 = 1 << 20;
 
 impl Deputy {
     /// Returns whether the process must return home for a call.
     pub(super) fn call_needs_home(&self, process: &Process, call: &Call<'_>) -> bool {
         inspects_pages(call.nr, &call.args)
+            || maps_file_writable(call)
             || self.is_unsafe_remotely(process, call)
             || (matches!(syscall::operation(call.nr), CallOp::Clone(_))
                 && !self.can_clone(&call.args))
@@ -34,6 +41,14 @@ impl Deputy {
 
     /// Returns whether a call could use stale pages, or lose stores, unless the process is at home.
     pub(super) fn is_unsafe_remotely(&self, process: &Process, call: &Call<'_>) -> bool {
+        let [_, len, _, _, fd, _] = call.args;
+        let is_too_slow = || len > MAX_REMOTE_MAPPING || !sys::access::is_regular_file(fd as u32);
+        if maps_file_writable(call) && is_too_slow() {
+            return true;
+        }
+        if self.is_home_futex(call) {
+            return false;
+        }
         // Home's pages of a delegated mapping belong to the file, and cannot serve as copies.
         let is_delegated = |start, len| self.mm().range_has(start, len, sys::family::DELEGATED);
         if syscall::special(call.nr) == Some(Special::Restart) {
@@ -51,7 +66,21 @@ impl Deputy {
         if process.is_alone() && !self.is_vfork_child() {
             return needs_memory(call) && sys::family::is_needed(0, u64::MAX);
         }
-        needs_memory(call) || self.needs_object(call) || self.unmaps_window(call)
+        // Such an `execve()` does not walk the robust list.
+        let is_exec = syscall::operation(call.nr) == CallOp::Exec;
+        needs_memory(call)
+            || self.needs_object(call)
+            || self.unmaps_window(call)
+            || (is_exec && self.robust_futexes.are_held(self.mm()))
+    }
+
+    /// Returns whether a call works only on futexes in home-resident memory. It may read a timeout.
+    fn is_home_futex(&self, call: &Call<'_>) -> bool {
+        let is_restart = syscall::special(call.nr) == Some(Special::Restart);
+        let is_futex = syscall::operation(call.nr) == CallOp::Futex
+            || (is_restart && signal::restarts_futex(call.args[0]));
+        let is_at_home = |addr| self.mm().range_has(addr, 1, HOME_RESIDENT);
+        is_futex && (pointers::futex_words(&call.args).values(&call.args)).all(is_at_home)
     }
 
     /// Returns whether a call accesses a migrated shared object through a descriptor, or unmaps one
@@ -73,6 +102,14 @@ impl Deputy {
         const SPECIAL: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SPECIAL;
         unmapped_range(call).is_some_and(|(start, len)| self.mm().range_has(start, len, SPECIAL))
     }
+}
+
+/// Returns whether a call creates a shared writable mapping of a file.
+fn maps_file_writable(call: &Call<'_>) -> bool {
+    let [prot, flags] = [call.args[2] as u32, call.args[3] as u32];
+    syscall::special(call.nr) == Some(Special::Mmap)
+        && prot & bindings::PROT_WRITE != 0
+        && flags & (bindings::MAP_SHARED | bindings::MAP_ANONYMOUS) == bindings::MAP_SHARED
 }
 
 /// Returns whether a call accesses memory that is not part of its message. Such a call works on

@@ -67,6 +67,7 @@ impl Deputy {
             .is_some_and(RecallReason::needs_home)
             || self.is_vfork_child()
             || self.thread.vfork_child().is_some()
+            || self.robust_futexes.are_held(self.mm())
     }
 
     /// Dequeues signals while the guest is stopped. Default actions are taken here, so the process

@@ -356,6 +356,7 @@ impl<'a> ReceiveLoop<'a> {
         let (deputy, process) = (self.deputy, self.process);
         match frame.kind() {
             Kind::FilterQuery => deputy.answer_query(process, &frame),
+            Kind::Access => deputy.answer_access(process, &frame),
             Kind::FetchFile => {
                 process.calls().add_fill();
                 deputy.send_file_pages(&frame)

@@ -7,6 +7,7 @@ use super::{
         HomeSecond,
         SECOND, //
     },
+    stub::StubPhase,
     thread::GuestThread, //
 };
 use crate::{
@@ -98,6 +99,11 @@ impl GuestThread {
         if entry.exiting {
             return true;
         }
+        if entry.stub == StubPhase::Running {
+            // This call only marks the end of the stub. The rewind restores RAX.
+            regs.rewind();
+            return self.stop_stub(StubPhase::Completed);
+        }
         if entry.dialogue.is_overdue() && !regs.calls_from_vdso() {
             // The recall or signal was deferred in a vDSO function, and precedes this call. A call of
             // the vDSO itself completes first, because it may be valid only in a guest.
@@ -152,16 +158,18 @@ impl GuestThread {
         if let Some(outcome) = self.apply_filters(nr, args, regs)? {
             return Ok(outcome);
         }
+        if self.is_home_futex(nr, args)? {
+            return self.forward(nr, args, regs).map(CallOutcome::Result);
+        }
         if !self.is_single_threaded() || self.is_vfork_child || self.guest.has_family_shmem() {
             if let Some(outcome) = self.shared_memory_call(nr, args, regs)? {
                 return Ok(outcome);
             }
         }
         let route = syscall::route(u64::from(nr), args);
-        // Home cannot repeat the call of `time()`, which is valid only in a guest. That call writes
-        // to the stack, whatever the other registers hold.
+        // Home cannot repeat the call of `time()`, which is valid only in a guest.
         let is_exempt = matches!(route, Route::Home | Route::Special(Special::Second));
-        if !is_exempt && self.may_need_home_shmem(args)? {
+        if !is_exempt && self.may_need_home_shmem(nr, args)? {
             return Ok(CallOutcome::HomeFirst);
         }
         let is_starved = self.guest.await_room(nr, args);

@@ -48,7 +48,9 @@ impl GuestThread {
         regs: &mut Regs<'_>,
     ) -> Result<Option<CallOutcome>> {
         match syscall::operation(nr) {
-            CallOp::Futex if self.may_need_home_shmem(args)? || self.is_futex_of_file(args)? => {
+            CallOp::Futex
+                if self.may_need_home_shmem(nr, args)? || self.is_futex_of_file(args)? =>
+            {
                 Ok(None)
             }
             CallOp::Futex => self.futex(args, regs).map(Some),

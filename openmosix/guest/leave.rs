@@ -66,14 +66,15 @@ impl GuestThread {
     }
 
     /// Returns home for an instruction that only works there. The program is healthy, so until home
-    /// has room, it handles its signals and repeats the instruction.
-    pub(super) fn leave_to_repeat(&self, why: Reason) -> Result {
-        if !self.leave(why, None)? {
+    /// has room, it handles its signals and repeats the instruction. Returns whether it has left.
+    pub(super) fn leave_to_repeat(&self, why: Reason) -> Result<bool> {
+        let has_left = self.leave(why, None)?;
+        if !has_left {
             let has_event = || self.rpc.has_event();
             ignore_timeout(poll_until(Deadline::ms(REPEAT_MS), 20, has_event))?;
             sys::task::raise_resume();
         }
-        Ok(())
+        Ok(has_left)
     }
 
     /// Quiesces the thread and sends its state home. Returns whether the process has migrated, home

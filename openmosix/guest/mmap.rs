@@ -5,10 +5,6 @@
 
 use super::{
     dispatch::CallOutcome,
-    shmem::{
-        HOME_SHMEM,
-        HOME_SHMEM_KIND, //
-    },
     thread::GuestThread, //
 };
 use crate::{
@@ -22,6 +18,7 @@ use crate::{
         mm::{
             AddressSpace,
             Vma,
+            HOME_RESIDENT,
             PAGE, //
         },
     },
@@ -222,9 +219,8 @@ impl GuestThread {
         let [_, len, prot, flags, ..] = *args;
         let anonymous = flags & map::ANONYMOUS != 0;
         let shared = flags & map::TYPE != map::PRIVATE;
-        let writes_file = shared && !anonymous && prot & WRITE != 0;
         let cuts = flags & map::FIXED != 0 && cuts_shared(&AddressSpace::current()?, args[0], len);
-        if flags & map::HOME_FIRST != 0 || writes_file || gets_key(prot) || cuts {
+        if flags & map::HOME_FIRST != 0 || gets_key(prot) || cuts {
             return Ok(CallOutcome::HomeFirst);
         }
         let mut home_args = *args;
@@ -259,7 +255,7 @@ impl GuestThread {
             unmap(addr, len)?;
             return Ok(CallOutcome::HomeFirst);
         }
-        if kind == HOME_SHMEM_KIND {
+        if 1u32.unbounded_shl(kind) == HOME_RESIDENT {
             self.guest.has_home_shmem.store(true, Relaxed);
         }
         if flags & (map::POPULATE | map::NONBLOCK) == map::POPULATE {
@@ -336,7 +332,7 @@ impl GuestThread {
         let plain = u64::from(bindings::MREMAP_MAYMOVE) | fixed;
         // Growing such a mapping exposes more of home's object, of which this node has only the
         // mapped part.
-        let objects = 1 << FILE | 1 << SHARED | OBJECTS | sys::family::KINDS | HOME_SHMEM;
+        let objects = 1 << FILE | 1 << SHARED | OBJECTS | sys::family::KINDS | HOME_RESIDENT;
         let mm = AddressSpace::current()?;
         if pages(old_len) == 0
             || flags & !plain != 0

@@ -8,6 +8,7 @@ use super::{
         HomeEvent, //
     },
     state::VdsoDeferral,
+    stub::StubPhase,
     thread::GuestThread, //
 };
 use crate::{
@@ -58,6 +59,11 @@ impl GuestThread {
 
     fn try_resume(&self, regs: &mut Regs<'_>) -> Result {
         self.guest.binding.await_change();
+        match self.state().stub {
+            StubPhase::None => {}
+            StubPhase::Running => return Ok(()),
+            stopped => return self.end_access(stopped, regs),
+        }
         self.local.flush_if_due()?;
         let connection = self.rpc.stream().connection();
         // A thread in the vDSO must run. The futex waiters may be quiesced and waiting for it.
@@ -93,7 +99,7 @@ impl GuestThread {
     }
 
     /// Does what the state machine has decided.
-    pub(super) fn take_step(&self, step: GuestStep, regs: &Regs<'_>) -> Result {
+    pub(super) fn take_step(&self, step: GuestStep, regs: &mut Regs<'_>) -> Result {
         match step {
             GuestStep::Run => {}
             GuestStep::RunBriefly => self.defer(),
@@ -116,10 +122,8 @@ impl GuestThread {
                     signal::raise_restart();
                 }
             }
-            GuestStep::ReturnHome(PendingWork::InvalidOpcode) => {
-                self.leave_to_repeat(Reason::Processor)?
-            }
-            GuestStep::ReturnHome(_) => self.leave_to_repeat(Reason::Failed)?,
+            GuestStep::AccessHome => self.begin_access(regs)?,
+            GuestStep::ReturnHome => drop(self.leave_to_repeat(Reason::Processor)?),
         }
         Ok(())
     }

@@ -7,7 +7,7 @@
 //! that only the mappings, which children inherit, keep the object alive.
 //!
 //! *Home-resident* memory is shared with other processes and stays on the home node. A fault on
-//! this memory migrates the process home.
+//! this memory migrates the process home, or has home [make the access](super::access).
 //!
 //! Locks: `ObjectTable::families` is a leaf; its holder may allocate memory.
 
@@ -24,10 +24,17 @@ use crate::{
         },
         mm::{
             AddressSpace,
-            Vma, //
+            Vma,
+            HOME_RESIDENT, //
         },
     },
-    syscall::Args,
+    syscall::{
+        self,
+        pointers,
+        table::ArgSet,
+        Args,
+        CallOp, //
+    },
     wire::id::NodeId, //
 };
 use kernel::{
@@ -143,34 +150,43 @@ impl Drop for FamilyMember {
     }
 }
 
-/// The kind of a home-resident shared mapping, and the mask of that kind.
-pub(super) const HOME_SHMEM_KIND: u32 = bindings::openmosix_vma_kind_OPENMOSIX_VMA_KEPT;
-pub(super) const HOME_SHMEM: u32 = 1 << HOME_SHMEM_KIND;
-
 /// Returns whether `mm` maps home-resident shared memory.
 pub(super) fn maps_home_shmem(mm: &AddressSpace) -> bool {
-    mm.range_has(0, u64::MAX, HOME_SHMEM)
+    mm.range_has(0, u64::MAX, HOME_RESIDENT)
 }
 
 impl GuestThread {
     /// Handles a fault on home-resident shared memory. Does not sleep.
     ///
-    /// A user-mode access is repeated after the process has returned home. A kernel access fails; a
+    /// A user-mode access is handled on the way back to user mode. A kernel access fails; a
     /// forwarded call then runs at home with the program's own pointers.
     pub(crate) fn home_shmem_fault(&self, fault: &PageFault) -> bindings::vm_fault_t {
         if !fault.is_by_program() {
             return REFUSED;
         }
+        let fault = fault.user_fault();
+        self.update(|state| state.fault = fault);
         self.add_work(PendingWork::HomeMemory);
         LATER
     }
 
     /// Returns whether an argument of a local call may point into home-resident shared memory.
-    pub(super) fn may_need_home_shmem(&self, args: &Args) -> Result<bool> {
+    pub(super) fn may_need_home_shmem(&self, nr: u32, args: &Args) -> Result<bool> {
+        self.points_home(args, || pointers::local_pointers(nr, args))
+    }
+
+    /// Returns whether a call works on a futex in home-resident shared memory.
+    pub(super) fn is_home_futex(&self, nr: u32, args: &Args) -> Result<bool> {
+        let is_futex = syscall::operation(nr) == CallOp::Futex;
+        Ok(is_futex && self.points_home(args, || pointers::futex_words(args))?)
+    }
+
+    fn points_home(&self, args: &Args, pointers: impl FnOnce() -> ArgSet) -> Result<bool> {
         if !self.guest.has_home_shmem.load(Relaxed) {
             return Ok(false);
         }
         let mm = AddressSpace::current()?;
-        Ok(args.iter().any(|arg| mm.range_has(*arg, 1, HOME_SHMEM)))
+        let is_at_home = |addr| mm.range_has(addr, 1, HOME_RESIDENT);
+        Ok(pointers().values(args).any(is_at_home))
     }
 }

@@ -2,8 +2,12 @@
 
 //! The state that only a guest's own task changes.
 
-use super::clocks::HomeSecond;
+use super::{
+    clocks::HomeSecond,
+    stub::StubPhase, //
+};
 use crate::{
+    access::UserFault,
     dialogue::guest::GuestDialogue,
     sys::task::KickTime, //
 };
@@ -22,6 +26,11 @@ pub(super) struct PrivateState {
     pub(super) quiet: bool,
     /// The local signal actions may differ from those at home.
     pub(super) stale_actions: bool,
+    /// The latest fault on home-resident memory.
+    pub(super) fault: UserFault,
+    pub(super) stub: StubPhase,
+    /// The instruction for which the log last said that the thread waits to return home.
+    pub(super) reported_ip: u64,
     /// The task has killed itself: the process has migrated or exited, or home is lost.
     pub(super) exiting: bool,
 }

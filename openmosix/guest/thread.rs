@@ -7,6 +7,10 @@ use super::{
     parking::Parking,
     rpc::HomeRpc,
     state::PrivateState,
+    stub::{
+        MappedStub,
+        StubPhase, //
+    },
     Guest, //
 };
 use crate::{
@@ -64,6 +68,8 @@ pub(crate) struct GuestThread {
     #[pin]
     pub(super) fault: SpinLock<Option<[u8; signal::INFO]>>,
     #[pin]
+    pub(super) stub: SpinLock<Option<MappedStub>>,
+    #[pin]
     pub(super) local: LocalCalls,
     /// The calls that need no [seccomp query](super::seccomp), once home has reported them.
     pub(super) allowed_calls: SetOnce<CallSet>,
@@ -104,6 +110,7 @@ impl GuestThread {
                 cpu <- new_mutex!(cpu),
                 signals <- new_mutex!(KVVec::new()),
                 fault <- new_spinlock!(None),
+                stub <- new_spinlock!(None, "GuestThread::stub"),
                 local <- local,
                 allowed_calls: SetOnce::new(),
                 parking,
@@ -138,6 +145,10 @@ impl GuestThread {
     /// Takes over a signal that is being forced on the task, and returns true, if home must act on
     /// it. With `fatal`, handlers are bypassed. Does not sleep.
     pub(crate) fn intercept_fault(&self, info: &bindings::kernel_siginfo, fatal: bool) -> bool {
+        let (signal, code) = signal::number_and_code(info);
+        if self.stop_stub(StubPhase::Faulted { signal, code }) {
+            return true;
+        }
         if cpu::is_missing_opcode(info) {
             // The handler must not run either: at home the program would not have faulted.
             self.dialogue(|it| it.add(PendingWork::InvalidOpcode));
@@ -192,6 +203,7 @@ impl GuestThread {
 
     /// Cleans up when the task exits. Home learns of the exit whatever its cause.
     pub(crate) fn ended(&self, is_last: bool) {
+        self.drop_stub();
         let ended_at_home = self.rpc.end();
         self.guest.channels.remove(&self.rpc);
         self.guest.threads.ended();

@@ -12,6 +12,7 @@
 #[cfg(not(CONFIG_OPENMOSIX))]
 extern crate alloc;
 
+pub mod access;
 pub mod backoff;
 pub mod balance;
 pub mod barrier;

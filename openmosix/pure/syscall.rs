@@ -31,6 +31,7 @@ pub mod memory;
 mod operation;
 pub mod param;
 pub mod partial;
+pub mod pointers;
 pub mod request;
 pub mod route;
 pub mod segments;
@@ -108,7 +109,8 @@ pub fn route(nr: u64, args: &Args) -> Route {
 pub fn is_forwarded(nr: u64, args: &Args) -> bool {
     match route(nr, args) {
         Route::Home | Route::Both => true,
-        Route::Guest | Route::HomeFirst => false,
+        // Any operation on a futex in home-resident memory runs there.
+        Route::Guest | Route::HomeFirst => operation(nr as u32) == CallOp::Futex,
         Route::Special(Special::Clone) => {
             operation(nr as u32) == CallOp::Clone(CloneForm::Registers)
         }

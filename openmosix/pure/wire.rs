@@ -24,6 +24,7 @@
 //! Everything in this module uses `core` only and does not allocate: decoded messages borrow from the
 //! frame they came in, and encoders append to a [`Put`].
 
+pub mod access;
 pub mod bypass;
 pub mod call;
 pub mod changes;
@@ -76,7 +77,7 @@ pub use lists::{
 use openmosix_macros::Wire;
 
 /// The protocol that this file and its modules describe.
-pub const VERSION: u16 = 34;
+pub const VERSION: u16 = 35;
 
 /// Where nodes listen, as openMosix always did.
 pub const PORT: u16 = 4660;

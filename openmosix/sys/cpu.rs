@@ -4,9 +4,12 @@
 //!
 //! C header: [`include/linux/openmosix/cpu.h`](srctree/include/linux/openmosix/cpu.h)
 
-use crate::syscall::{
-    self,
-    CallOp, //
+use crate::{
+    access::UserRegisters,
+    syscall::{
+        self,
+        CallOp, //
+    },
 };
 use kernel::{
     bindings,
@@ -172,6 +175,14 @@ impl CodePlace {
     }
 }
 
+/// Returns RAX to R15 in the order of their encoding.
+fn general(regs: &mut bindings::pt_regs) -> [&mut usize; 16] {
+    macro_rules! fields {
+        ($($name:ident)*) => { [$(&mut regs.$name),*] };
+    }
+    fields!(ax cx dx bx sp bp si di r8 r9 r10 r11 r12 r13 r14 r15)
+}
+
 /// The user registers of the current task, inside a hook.
 pub(crate) struct Regs<'a>(&'a mut bindings::pt_regs);
 
@@ -188,6 +199,30 @@ impl<'a> Regs<'a> {
         // SAFETY: All pointers are valid.
         unsafe { bindings::openmosix_call_args(self.0, &mut nr, args.as_mut_ptr()) };
         (nr, args)
+    }
+
+    /// Returns the general registers, the instruction pointer and the flags.
+    pub(crate) fn user(&self) -> UserRegisters {
+        let mut copy = *self.0;
+        UserRegisters {
+            general: general(&mut copy).map(|it| *it as u64),
+            ip: copy.ip as u64,
+            flags: copy.flags as u64,
+        }
+    }
+
+    /// Sets the general registers, the instruction pointer and the arithmetic flags. The task is
+    /// then not in a system call.
+    pub(crate) fn set_user(&mut self, user: &UserRegisters) {
+        /// CF, PF, AF, ZF, SF and OF.
+        const ARITHMETIC: usize = 0x8d5;
+
+        for (register, value) in general(self.0).into_iter().zip(user.general) {
+            *register = value as usize;
+        }
+        self.0.ip = user.ip as usize;
+        self.0.flags = self.0.flags & !ARITHMETIC | user.flags as usize & ARITHMETIC;
+        self.0.orig_ax = usize::MAX;
     }
 
     /// Sets the return value of the system call.

@@ -4,6 +4,7 @@
 //!
 //! C header: [`include/linux/mm.h`](srctree/include/linux/mm.h)
 
+use crate::access::UserFault;
 use core::ptr::NonNull;
 use kernel::{
     bindings,
@@ -52,6 +53,16 @@ impl PageFault {
     pub(crate) fn addr(&self) -> u64 {
         // SAFETY: By the type invariant.
         unsafe { (*self.0.as_ptr()).__bindgen_anon_1.address as u64 }
+    }
+
+    /// Describes a fault that [the program](Self::is_by_program) has caused.
+    pub(crate) fn user_fault(&self) -> UserFault {
+        UserFault {
+            ip: super::access::user_ip(),
+            // SAFETY: By the type invariant.
+            addr: unsafe { (*self.0.as_ptr()).__bindgen_anon_1.real_address as u64 },
+            is_write: self.flags() & bindings::fault_flag_FAULT_FLAG_WRITE != 0,
+        }
     }
 
     /// Returns whether the fault is in the vDSO or a shared file mapping, where the process has no

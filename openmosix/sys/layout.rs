@@ -29,7 +29,9 @@ same! {
     vm_area_struct.vm_mm = openmosix_at_OPENMOSIX_AT_VMA_MM;
     vm_fault.__bindgen_anon_1.vma = openmosix_at_OPENMOSIX_AT_FAULT_VMA;
     vm_fault.__bindgen_anon_1.address = openmosix_at_OPENMOSIX_AT_FAULT_ADDRESS;
+    vm_fault.__bindgen_anon_1.real_address = openmosix_at_OPENMOSIX_AT_FAULT_BYTE;
     vm_fault.flags = openmosix_at_OPENMOSIX_AT_FAULT_FLAGS;
+    pt_regs.sp = openmosix_at_OPENMOSIX_AT_REGS_SP;
     socket.sk = openmosix_at_OPENMOSIX_AT_SOCKET_SK;
     file.f_inode = openmosix_at_OPENMOSIX_AT_FILE_INODE;
     seq_file.private = openmosix_at_OPENMOSIX_AT_SEQ_PRIVATE;

@@ -26,6 +26,9 @@ use crate::wire::pages::FileRef;
 /// The page size in bytes.
 pub(crate) const PAGE: usize = 4096;
 
+/// The mask of home-resident shared memory among the kinds of mappings.
+pub(crate) const HOME_RESIDENT: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_KEPT;
+
 /// The maximum number of pages per request.
 pub(crate) const RUN: usize = 64;
 
@@ -339,6 +342,11 @@ impl AddressSpace {
     pub(crate) fn stack_pages(&self) -> usize {
         // SAFETY: By the type invariant.
         unsafe { bindings::openmosix_stack_pages(self.0.as_ptr()) }
+    }
+
+    /// Returns the mapping that contains `addr`.
+    pub(crate) fn vma_at(&self, addr: u64) -> Option<Vma> {
+        self.next_vma(addr).filter(|vma| vma.start as u64 <= addr)
     }
 
     /// Returns whether a range overlaps a mapping of one of `kinds`, a mask of `1 << kind`.

@@ -325,3 +325,11 @@ pub(crate) fn set_restart_pointer(nr: u32, addr: u64) {
     // SAFETY: Sets a field of `current`, a user address that is checked when it is used.
     unsafe { bindings::openmosix_set_restart_pointer(nr, addr as usize) };
 }
+
+/// Returns `si_signo` and `si_code`.
+pub(crate) fn number_and_code(info: &bindings::kernel_siginfo) -> (u32, i32) {
+    (
+        info.__bindgen_anon_1.si_signo as u32,
+        info.__bindgen_anon_1.si_code,
+    )
+}

@@ -46,6 +46,7 @@
 #include <net/tcp.h>
 #include <trace/events/openmosix.h>
 
+#include <linux/openmosix/access.h>
 #include <linux/openmosix/boost.h>
 #include <linux/openmosix/checkpoint.h>
 #include <linux/openmosix/clocks.h>
@@ -95,7 +96,9 @@ enum openmosix_at {
 	OPENMOSIX_AT_VMA_MM = offsetof(struct vm_area_struct, vm_mm),
 	OPENMOSIX_AT_FAULT_VMA = offsetof(struct vm_fault, vma),
 	OPENMOSIX_AT_FAULT_ADDRESS = offsetof(struct vm_fault, address),
+	OPENMOSIX_AT_FAULT_BYTE = offsetof(struct vm_fault, real_address),
 	OPENMOSIX_AT_FAULT_FLAGS = offsetof(struct vm_fault, flags),
+	OPENMOSIX_AT_REGS_SP = offsetof(struct pt_regs, sp),
 	OPENMOSIX_AT_SOCKET_SK = offsetof(struct socket, sk),
 	OPENMOSIX_AT_FILE_INODE = offsetof(struct file, f_inode),
 	OPENMOSIX_AT_SEQ_PRIVATE = offsetof(struct seq_file, private),

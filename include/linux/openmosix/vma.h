@@ -19,7 +19,7 @@ enum openmosix_vma_kind {
 	OPENMOSIX_VMA_SPECIAL,	/* the vDSO and its data, provided by each node */
 	OPENMOSIX_VMA_PART,	/* part of a shared object, or a delegated file */
 	OPENMOSIX_VMA_DROPPABLE,	/* private memory that is dropped instead of swapped */
-	OPENMOSIX_VMA_KEPT,	/* home-resident; a fault migrates the process home */
+	OPENMOSIX_VMA_KEPT,	/* home-resident: the guest has no pages */
 	OPENMOSIX_VMA_FAMILY,	/* a whole object shared within a family */
 	OPENMOSIX_VMA_FAMILY_PART,	/* part of an object shared within a family */
 };

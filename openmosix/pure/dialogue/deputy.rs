@@ -77,7 +77,7 @@ impl DeputyWait {
             // The guest has sent its writes before anything that it waits for.
             (Self::LastWrites, _) => FrameUse::End,
             (_, Kind::Call | Kind::Paused | Kind::Quiesced) => FrameUse::Handle,
-            (_, Kind::FilterQuery | Kind::FetchFile) => FrameUse::Handle,
+            (_, Kind::FilterQuery | Kind::FetchFile | Kind::Access) => FrameUse::Handle,
             (_, Kind::Journal | Kind::Writes | Kind::Evict) => FrameUse::Handle,
             _ => FrameUse::Refuse,
         }

@@ -97,8 +97,10 @@ pub enum GuestStep {
     Pause { for_mask: bool },
     /// Obey a recall. If the process stays and the call `restarts`, restart it here.
     Leave { restarts: bool },
-    /// Return home for [`PendingWork::HomeMemory`] or [`PendingWork::InvalidOpcode`].
-    ReturnHome(PendingWork),
+    /// Complete the instruction of [`PendingWork::HomeMemory`], or return home for it.
+    AccessHome,
+    /// Return home for [`PendingWork::InvalidOpcode`].
+    ReturnHome,
 }
 
 impl GuestStep {
@@ -189,9 +191,11 @@ impl GuestDialogue {
     /// Returns the next step on the way to user mode. The caller adds [`PendingWork::Messages`]
     /// first, and asks again until a step [is the last](GuestStep::is_last).
     pub fn next(&mut self, place: ProgramPlace) -> GuestStep {
-        let faults = [PendingWork::HomeMemory, PendingWork::InvalidOpcode];
-        if let Some(fault) = faults.into_iter().find(|work| self.take(*work)) {
-            return GuestStep::ReturnHome(fault);
+        if self.take(PendingWork::HomeMemory) {
+            return GuestStep::AccessHome;
+        }
+        if self.take(PendingWork::InvalidOpcode) {
+            return GuestStep::ReturnHome;
         }
         if self.take(PendingWork::Messages) {
             // A signal must interrupt a restarted futex wait, not precede it. That call polls.

@@ -8,6 +8,7 @@ use super::{
         Special, //
     },
     param::register,
+    pointers::FUTEX_FLAGS,
     Args, //
 };
 
@@ -119,8 +120,6 @@ fn clock(id: u64) -> Route {
 ///
 /// A call that waits does so at home, where its signals and timeouts are.
 fn futex(op: u64) -> Route {
-    /// `FUTEX_PRIVATE_FLAG`, `FUTEX_CLOCK_REALTIME`, `FUTEX_ROBUST_UNLOCK`, `FUTEX_ROBUST_LIST32`.
-    const FLAGS: u32 = 128 | 256 | 512 | 1024;
     const WAIT: u32 = 0;
     const WAIT_BITSET: u32 = 9;
     const LOCK_PI: u32 = 6;
@@ -130,7 +129,7 @@ fn futex(op: u64) -> Route {
     const CMP_REQUEUE_PI: u32 = 12;
     const LOCK_PI2: u32 = 13;
 
-    match int(op) & !FLAGS {
+    match int(op) & !FUTEX_FLAGS {
         LOCK_PI | UNLOCK_PI | TRYLOCK_PI | WAIT_REQUEUE_PI | CMP_REQUEUE_PI | LOCK_PI2 => {
             Route::HomeFirst
         }

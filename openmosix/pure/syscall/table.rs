@@ -85,7 +85,7 @@ pub struct Entry {
 pub struct ArgSet(pub u8);
 
 impl ArgSet {
-    const fn of(mut args: &[u8]) -> Self {
+    pub(super) const fn of(mut args: &[u8]) -> Self {
         let mut bits = 0;
         while let [arg, rest @ ..] = args {
             (bits, args) = (bits | 1 << *arg, rest);

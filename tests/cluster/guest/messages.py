@@ -3,7 +3,7 @@
 
 import wire_codec as c
 
-VERSION = 34
+VERSION = 35
 
 Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
@@ -164,6 +164,11 @@ Declined = c.message("Declined", 0x56)
 Writes = c.message("Writes", 0x57, fd=c.U32, calls=c.U32, data=c.Octets())
 FilterQuery = c.message("FilterQuery", 0x58, nr=c.U32, args=c.Array(c.U64, 6), ip=c.U64, sp=c.U64)
 FilterReply = c.message("FilterReply", 0x59, action=c.U32, allowed=c.Array(c.U64, 8))
+UpdateOp = c.numbers("UpdateOp", ADD=1, AND=2, OR=3, XOR=4, NEGATE=5, SWAP=6, COMPARE_SWAP=7)
+Update = c.record("Update", op=c.U32, operand=c.Array(c.U64, 2), expected=c.Array(c.U64, 2))
+Access = c.message("Access", 0x5a, addr=c.U64, robust_futex=c.U64, len=c.U16, update=c.Counted(Update), data=c.Octets())
+AccessFlag = c.bits("AccessFlag", NEEDS_HOME=1, BUS_ERROR=2, PAUSE=4)
+Accessed = c.message("Accessed", 0x5b, flags=c.U16, data=c.Octets())
 Fetch = c.message("Fetch", 0x60, addr=c.U64, count=c.U64)
 NoPageCause = c.numbers("NoPageCause", FAULT=1, EMPTY=2, LOST=3, CHANGED=4)
 NoPage = c.message("NoPage", 0x61, addr=c.U64, count=c.U32, why=c.U32)

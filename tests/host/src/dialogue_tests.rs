@@ -136,7 +136,7 @@ fn a_fault_precedes_all_other_duties() {
         guest.add(work);
     }
     let first = steps(&mut guest, ProgramPlace::default());
-    assert_eq!(first, [GuestStep::ReturnHome(PendingWork::InvalidOpcode)]);
+    assert_eq!(first, [GuestStep::ReturnHome]);
 }
 
 #[test]

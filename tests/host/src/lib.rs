@@ -4,6 +4,7 @@
 
 #![cfg(test)]
 
+mod access_tests;
 mod backoff_tests;
 mod balance_tests;
 mod barrier_tests;

@@ -156,7 +156,7 @@ impl World {
                 node.activity = Activity::Quiesced { restarts };
                 self.to_home.push(Frame::Quiesced(node.registers));
             }
-            GuestStep::ReturnHome(_) => panic!("the program does not fault"),
+            GuestStep::AccessHome | GuestStep::ReturnHome => panic!("the program does not fault"),
         }
     }
 

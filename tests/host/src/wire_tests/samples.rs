@@ -13,7 +13,9 @@ const OWNER: SandboxOwner = SandboxOwner {
     descriptor: 2,
 };
 use crate::wire::{
-    Code, Flags, Kind, List, PAGE, Records, Table, bypass,
+    Code, Flags, Kind, List, PAGE, Records, Table,
+    access::{Access, AccessFlag, Accessed, Update},
+    bypass,
     call::{
         Call, CallFlag, CallTotals, Handover, LookupScope, MemoryUsage, Reply, ReplyFlag,
         ResourceLimits,
@@ -351,6 +353,17 @@ fn recall(kind: Kind) -> Vec<u8> {
         Kind::FilterReply => encode(&FilterReply {
             action: 1,
             allowed: [2, 3, 4, 5, 6, 7, 8, 9],
+        }),
+        Kind::Access => encode(&Access {
+            addr: 1,
+            robust_futex: 2,
+            len: 3,
+            update: Some(Update::compare_swap(4 << 64 | 5, 6 << 64 | 8)),
+            data: b"text",
+        }),
+        Kind::Accessed => encode(&Accessed {
+            flags: AccessFlag::Pause.into(),
+            data: b"text",
         }),
         Kind::Declined => encode(&Declined {}),
         Kind::Writes => encode(&Writes {

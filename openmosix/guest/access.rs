@@ -1,0 +1,321 @@
+// SPDX-License-Identifier: GPL-2.0-only
+
+//! Completes the [instructions](crate::access) of a guest that fault on home-resident memory.
+//!
+//! Home decides with each access whether the process returns instead. Until an instruction has
+//! completed, the registers that anything outside this module sees are those from before it.
+
+use super::{
+    local,
+    stub::{
+        StubInstruction,
+        StubPhase,
+        StubResult, //
+    },
+    thread::GuestThread, //
+};
+use crate::{
+    access::{
+        instruction::Instruction,
+        plan::{
+            self,
+            Operand,
+            OperandUse,
+            Plan,
+            Source,
+            Transfer, //
+        },
+        stub::{
+            stored_runs,
+            Stub, //
+        },
+        UserFault,
+        MAX_OPERAND, //
+    },
+    dialogue::guest::PendingWork,
+    retry,
+    sys::{
+        self,
+        access,
+        cpu::Regs,
+        machine,
+        mm::{
+            AddressSpace,
+            HOME_RESIDENT,
+            PAGE, //
+        },
+        uaccess::User, //
+    },
+    syscall::Memory,
+    wire::{
+        access::{
+            Access,
+            AccessFlag,
+            Update, //
+        },
+        prepare::Reason, //
+    },
+};
+use kernel::{
+    bindings,
+    prelude::*,
+    sync::atomic::Relaxed, //
+};
+
+/// The values of `si_code` for page faults.
+const SEGV_MAPERR: i32 = 1;
+const SEGV_ACCERR: i32 = 2;
+const BUS_ADRERR: i32 = 2;
+
+/// The reason for which an instruction does not complete.
+enum Obstacle {
+    /// Home wants the process back, or cannot make this access.
+    NeedsHome,
+    /// The instruction works only at home.
+    Unsupported,
+    /// The instruction raises a signal: its number, its code and its address.
+    Signal(u32, i32, u64),
+    /// The guest cannot continue.
+    Failed(Error),
+}
+
+impl From<Error> for Obstacle {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+fn is_at_home(addr: u64) -> Result<bool> {
+    Ok(AddressSpace::current()?.range_has(addr, 1, HOME_RESIDENT))
+}
+
+/// Returns the signal for a failed access to this node's memory.
+fn local_fault(addr: u64, len: usize, prot: u32) -> Obstacle {
+    let vma = AddressSpace::current().ok().and_then(|mm| mm.vma_at(addr));
+    match vma {
+        // Only the second page may be at fault, and it may be at home.
+        _ if addr as usize % PAGE + len > PAGE => Obstacle::Unsupported,
+        None => Obstacle::Signal(bindings::SIGSEGV, SEGV_MAPERR, addr),
+        Some(vma) if vma.prot & prot == 0 => Obstacle::Signal(bindings::SIGSEGV, SEGV_ACCERR, addr),
+        Some(_) => Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr),
+    }
+}
+
+impl GuestThread {
+    /// Handles the latest fault on home-resident memory, on the way to user mode.
+    #[inline(never)]
+    pub(super) fn begin_access(&self, regs: &mut Regs<'_>) -> Result {
+        let fault = self.state().fault;
+        if regs.place().ip != fault.ip {
+            // A restartable sequence has been aborted.
+            return self.conclude_access(Ok(()));
+        }
+        let begun = self.try_access(&fault, regs);
+        self.conclude_access(begun)
+    }
+
+    /// Handles the end of a stub, on the way to user mode.
+    #[inline(never)]
+    pub(super) fn end_access(&self, phase: StubPhase, regs: &mut Regs<'_>) -> Result {
+        let (instruction, result) = self.end_stub(regs)?;
+        let StubInstruction { operand, .. } = instruction;
+        let ended = match (result, phase) {
+            (Some(result), _) => {
+                let stored = self.store_result(&instruction, &result);
+                stored.map(|()| regs.set_user(&result.after))
+            }
+            // Home has made the update, so the instruction must not be repeated.
+            _ if matches!(operand.usage, OperandUse::Atomic(..)) => Err(EFAULT.into()),
+            (_, StubPhase::Faulted { signal, code }) if signal == bindings::SIGFPE => {
+                Err(Obstacle::Signal(signal, code, instruction.before.ip))
+            }
+            _ if instruction.ends_file => {
+                let addr = operand.addr + instruction.readable as u64;
+                Err(Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr))
+            }
+            _ => Err(Obstacle::Unsupported),
+        };
+        self.conclude_access(ended)
+    }
+
+    fn conclude_access(&self, outcome: Result<(), Obstacle>) -> Result {
+        // The next pass does the work that has waited for the instruction.
+        sys::task::raise_resume();
+        match outcome {
+            Ok(()) => Ok(()),
+            Err(Obstacle::NeedsHome) => self.leave_to_repeat(Reason::Failed).map(drop),
+            Err(Obstacle::Unsupported) => match self.leave_to_repeat(Reason::Failed)? {
+                true => Ok(()),
+                false => Ok(self.report_unsupported()),
+            },
+            Err(Obstacle::Signal(signal, code, addr)) => {
+                access::force_fault(signal, code, addr, self.state().fault.is_write);
+                Ok(())
+            }
+            Err(Obstacle::Failed(error)) => Err(error),
+        }
+    }
+
+    /// Logs, once for each instruction, why the thread waits.
+    fn report_unsupported(&self) {
+        let ip = self.state().fault.ip;
+        if self.update(|state| core::mem::replace(&mut state.reported_ip, ip)) != ip {
+            let origin = self.guest.origin();
+            pr_warn!(
+                "guest {} of node {}: waits to return home for its instruction at {:#x}\n",
+                origin.pid,
+                origin.node,
+                ip
+            );
+        }
+    }
+
+    fn try_access(&self, fault: &UserFault, regs: &mut Regs<'_>) -> Result<(), Obstacle> {
+        let instruction = access::next_instruction().ok_or(Obstacle::Unsupported)?;
+        let is_first = !fault.addr.is_multiple_of(PAGE as u64) || is_at_home(fault.addr - 1)?;
+        match plan::plan(&instruction, &regs.user(), fault, is_first) {
+            Some(Plan::Run(operand)) if is_at_home(operand.addr)? => {
+                self.run(&instruction, operand, regs)
+            }
+            Some(Plan::Move(transfer)) => {
+                self.transfer(&transfer)?;
+                regs.set_user(&transfer.after);
+                Ok(())
+            }
+            _ => Err(Obstacle::Unsupported),
+        }
+    }
+
+    /// Gets the value of an operand, and starts the stub.
+    fn run(
+        &self,
+        instruction: &Instruction,
+        operand: Operand,
+        regs: &mut Regs<'_>,
+    ) -> Result<(), Obstacle> {
+        let stub =
+            |readable| Stub::new(instruction, &operand, readable).ok_or(Obstacle::Unsupported);
+        let mut run = StubInstruction {
+            // An update cannot be undone, so this must not fail after it.
+            stub: stub(MAX_OPERAND)?,
+            operand,
+            before: regs.user(),
+            len: instruction.bytes().len() as u64,
+            copies: [[0; _], [u8::MAX; _]],
+            readable: MAX_OPERAND,
+            ends_file: false,
+        };
+        let (len, update) = match operand.usage {
+            OperandUse::Store => return Ok(self.begin_stub(run, regs)?),
+            OperandUse::Load => (MAX_OPERAND, None),
+            OperandUse::Modify(len) => (len, None),
+            OperandUse::Atomic(len, update) => (len, Some(update)),
+        };
+        let value = run.copies[0].get_mut(..len).ok_or(EINVAL)?;
+        match self.exchange_bytes(operand.addr, update, &[], value)? {
+            (_, None) => {}
+            // The size of the operand is unknown, and it may end before the obstacle.
+            (readable @ 1.., Some(obstacle)) if operand.usage == OperandUse::Load => {
+                (run.stub, run.readable) = (stub(readable)?, readable);
+                run.ends_file = matches!(obstacle, Obstacle::Signal(..));
+            }
+            (_, Some(obstacle)) => return Err(obstacle),
+        }
+        Ok(self.begin_stub(run, regs)?)
+    }
+
+    /// Sends home what an instruction has written to its operand.
+    fn store_result(&self, run: &StubInstruction, result: &StubResult) -> Result<(), Obstacle> {
+        let (addr, [first, second]) = (run.operand.addr, &result.copies);
+        let store = |range: core::ops::Range<usize>| {
+            let at = addr + range.start as u64;
+            self.write_at_home(at, first.get(range).ok_or(EINVAL)?)
+        };
+        match run.operand.usage {
+            OperandUse::Load if result.copies != run.copies => Err(Obstacle::Unsupported),
+            OperandUse::Load | OperandUse::Atomic(..) => Ok(()),
+            OperandUse::Modify(len) => store(0..len),
+            OperandUse::Store => stored_runs(first, second).try_for_each(store),
+        }
+    }
+
+    /// Moves bytes, either end of which may be at home.
+    fn transfer(
+        &self,
+        &Transfer {
+            source, to, len, ..
+        }: &Transfer,
+    ) -> Result<(), Obstacle> {
+        let mut bytes = retry::during_shortage(|| Ok(KVec::from_elem(0, len, GFP_KERNEL)?))?;
+        match source {
+            _ if len == 0 => return Ok(()),
+            Source::Pattern { value, len } => {
+                let pattern = value.to_le_bytes().into_iter().take(len).cycle();
+                bytes.iter_mut().zip(pattern).for_each(|(to, it)| *to = it);
+            }
+            Source::Memory(from) if is_at_home(from)? => {
+                let (_, obstacle) = self.exchange_bytes(from, None, &[], &mut bytes)?;
+                obstacle.map_or(Ok(()), Err)?;
+            }
+            Source::Memory(from) => {
+                let read = User.read(from, &mut bytes);
+                read.map_err(|_| local_fault(from, len, bindings::PROT_READ))?;
+            }
+        }
+        match is_at_home(to)? {
+            true => self.write_at_home(to, &bytes),
+            false => {
+                (User.write(to, &bytes)).map_err(|_| local_fault(to, len, bindings::PROT_WRITE))
+            }
+        }
+    }
+
+    fn write_at_home(&self, addr: u64, data: &[u8]) -> Result<(), Obstacle> {
+        let (_, obstacle) = self.exchange_bytes(addr, None, data, &mut [])?;
+        obstacle.map_or(Ok(()), Err)
+    }
+
+    /// Has home write `data`, or fill `value` before an optional `update`. Returns the number of
+    /// bytes that it has filled, and the obstacle if the access is incomplete.
+    fn exchange_bytes(
+        &self,
+        addr: u64,
+        update: Option<Update>,
+        data: &[u8],
+        value: &mut [u8],
+    ) -> Result<(usize, Option<Obstacle>)> {
+        // Another process may learn from a store of all that this one has done before.
+        self.local.end_permit()?;
+        let request = Access {
+            addr,
+            robust_futex: access::pending_futex(),
+            len: u16::try_from(value.len())?,
+            update,
+            data,
+        };
+        let sent_ns = machine::now_ns();
+        let frame = self.rpc.call(&request, &[])?;
+        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
+        self.guest.overhead_ns.add(waited_ns, Relaxed);
+        // Likewise, this process may learn from a load of changed files and of signals.
+        local::suspend(self.rpc.stream().connection().peer());
+        self.update(|state| state.quiet = false);
+        let reply = frame.read()?;
+        if reply.flags.contains(AccessFlag::Pause) {
+            self.add_work(PendingWork::Pause);
+        }
+        let done = reply.data.len();
+        (value.get_mut(..done).ok_or(EPROTO)?).copy_from_slice(reply.data);
+        let obstacle = if reply.flags.contains(AccessFlag::BusError) {
+            let addr = addr + done as u64;
+            Some(Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr))
+        } else if reply.flags.contains(AccessFlag::NeedsHome) {
+            Some(Obstacle::NeedsHome)
+        } else if done == value.len() {
+            None
+        } else {
+            return Err(EPROTO);
+        };
+        Ok((done, obstacle))
+    }
+}

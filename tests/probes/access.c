@@ -1,0 +1,347 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * A guest that cannot return home uses shared memory that stays there.
+ *
+ *	probe-access NODE MIB PART...
+ *
+ * The probe migrates to NODE, fills MIB of memory, and runs each PART on a shared mapping of a file
+ * in the working directory. It must still be on NODE afterwards. With 0 it stays at home, where
+ * the same results are expected.
+ */
+#include "probe.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <setjmp.h>
+#include <stdatomic.h>
+#include <sys/mman.h>
+#include <sys/time.h>
+#include <ucontext.h>
+
+#include "access_instructions.h"
+
+#define PAGE 4096UL
+#define SIZE (2 * PAGE)
+#define ROUNDS 100
+#define ARITHMETIC_FLAGS 0x8d5
+
+struct shared {
+	atomic_ulong counter;
+	unsigned long protected;
+	pthread_mutex_t mutex, robust[2];
+	sem_t request, reply;
+};
+
+static int node, file;
+static void *memory;
+static struct shared *shared;
+
+static int current_node(void)
+{
+	char text[16] = "";
+	int fd = open("/proc/self/where", O_RDONLY);
+
+	if (fd >= 0) {
+		must(read(fd, text, sizeof(text) - 1));
+		close(fd);
+	}
+	return atoi(text);
+}
+
+/* Map the file, with an inaccessible page behind it. */
+static void map_file(void)
+{
+	memory = must(mmap(NULL, SIZE + PAGE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0));
+	shared = must(mmap(memory, SIZE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, file, 0));
+}
+
+static void fill(void *bytes, size_t size, uint64_t seed)
+{
+	for (size_t i = 0; i < size; i++)
+		((uint8_t *)bytes)[i] = probe_pattern(seed, i);
+}
+
+/* Run a snippet on @operand. The registers that point to it are returned as offsets. */
+static struct registers run_on(const struct snippet *snippet, uint8_t *operand, uint64_t seed,
+			       uint8_t other[static 128])
+{
+	static uint8_t source[256] __attribute__((aligned(256)));
+	struct registers registers;
+
+	fill(&registers, sizeof(registers), seed);
+	fill(source, 128, seed + 1);
+	registers.di = registers.r13 = (uintptr_t)operand;
+	registers.si = (uintptr_t)source;
+	registers.r9 = 2;
+	registers.flags &= ARITHMETIC_FLAGS;
+	run_snippet(&registers, snippet->code);
+	registers.di -= (uintptr_t)operand;
+	registers.r13 -= (uintptr_t)operand;
+	memcpy(other, source, 128);
+	return registers;
+}
+
+static void compare(const struct snippet *snippet, size_t offset, uint64_t seed)
+{
+	static uint8_t private[SIZE] __attribute__((aligned(PAGE))), stored[SIZE];
+	uint8_t expected_other[128], other[128];
+	struct registers expected, got;
+
+	fill(private + offset - 32, snippet->size + 32, seed + 2);
+	expect(pwrite(file, private, SIZE, 0) == SIZE, "%s", strerror(errno));
+	expected = run_on(snippet, private + offset, seed, expected_other);
+	got = run_on(snippet, memory + offset, seed, other);
+	expect(pread(file, stored, SIZE, 0) == SIZE, "%s", strerror(errno));
+	expect(!memcmp(&expected, &got, sizeof(got)), "%s at %zu", snippet->text, offset);
+	expect(!memcmp(expected_other, other, sizeof(other)), "%s at %zu", snippet->text, offset);
+	expect(!memcmp(private, stored, SIZE), "%s at %zu", snippet->text, offset);
+}
+
+/* Each instruction has the same effect as on private memory: across pages, and at the very end. */
+static void instructions(void)
+{
+	uint64_t seed = 0;
+
+	if (!__builtin_cpu_supports("avx2") || !__builtin_cpu_supports("bmi2")) {
+		puts("the processor has no AVX2");
+		exit(PROBE_SKIP);
+	}
+	for (const struct snippet *it = snippets; it < snippets_end; it++) {
+		compare(it, PAGE - it->alignment, seed += 3);
+		compare(it, SIZE - it->size, seed += 3);
+	}
+}
+
+static sigjmp_buf after_fault;
+static siginfo_t fault;
+static uintptr_t fault_ip;
+
+static void on_fault(int number __attribute__((unused)), siginfo_t *info, void *context)
+{
+	fault = *info;
+	fault_ip = ((ucontext_t *)context)->uc_mcontext.gregs[REG_RIP];
+	siglongjmp(after_fault, 1);
+}
+
+static bool is_in_program(uintptr_t ip)
+{
+	extern char __executable_start[], etext[];
+
+	return ip >= (uintptr_t)__executable_start && ip < (uintptr_t)etext;
+}
+
+#define expect_fault(number, address, code)						\
+	do {										\
+		if (!sigsetjmp(after_fault, 1)) {					\
+			asm volatile(code :: "b" (memory) : "rax", "rcx", "rdx", "rsi", "rdi", \
+				     "memory", "cc");					\
+			probe_fail("no signal for %s", code);				\
+		}									\
+		expect(fault.si_signo == number && fault.si_addr == (void *)(address) && \
+		       is_in_program(fault_ip), "signal %d at %p for %s",		\
+		       fault.si_signo, fault.si_addr, code);				\
+	} while (0)
+
+/* A fault is reported with the program's own addresses. */
+static void faults(void)
+{
+	struct sigaction action = { .sa_sigaction = on_fault, .sa_flags = SA_SIGINFO };
+	const int numbers[] = { SIGBUS, SIGSEGV, SIGFPE };
+
+	for (int i = 0; i < 3; i++)
+		must(sigaction(numbers[i], &action, NULL));
+	memset(memory, 0, PAGE);
+	expect_fault(SIGFPE, fault_ip, "divq (%%rbx)");
+	expect_fault(SIGSEGV, memory + SIZE, "mov %%rbx, %%rsi; lea 8192(%%rbx), %%rdi; movsb");
+	must(ftruncate(file, PAGE));
+	expect_fault(SIGBUS, memory + PAGE + 8, "mov 4104(%%rbx), %%rax");
+	expect_fault(SIGBUS, memory + PAGE + 8, "mov %%rax, 4104(%%rbx)");
+	expect_fault(SIGBUS, memory + PAGE + 8, "lock incq 4104(%%rbx)");
+	expect_fault(SIGBUS, memory + PAGE, "mov 4092(%%rbx), %%rax");
+	must(ftruncate(file, SIZE));
+	must(mprotect(memory, PAGE, PROT_READ));
+	expect_fault(SIGSEGV, memory, "movb $1, (%%rbx)");
+	must(mprotect(memory, PAGE, PROT_READ | PROT_WRITE));
+	for (int i = 0; i < 3; i++)
+		signal(numbers[i], SIG_DFL);
+}
+
+static volatile unsigned long ticks, foreign_ticks;
+
+static void on_tick(int number __attribute__((unused)), siginfo_t *info __attribute__((unused)),
+		    void *context)
+{
+	ticks++;
+	foreign_ticks += !is_in_program(((ucontext_t *)context)->uc_mcontext.gregs[REG_RIP]);
+}
+
+/* Signals neither repeat nor skip an update, and never see the stub in which it runs. */
+static void signals(void)
+{
+	struct sigaction action = { .sa_sigaction = on_tick, .sa_flags = SA_SIGINFO };
+	struct itimerval timer = { { 0, 20000 }, { 0, 20000 } };
+	unsigned long count = 0, foreign_before;
+
+	shared->counter = 0;
+	must(sigaction(SIGALRM, &action, NULL));
+	must(setitimer(ITIMER_REAL, &timer, NULL));
+	foreign_before = foreign_ticks;
+	for (; ticks < 20; count++)
+		expect(shared->counter++ == count, "update %lu", count);
+	expect(foreign_ticks == foreign_before, "a handler ran outside the program");
+	must(setitimer(ITIMER_REAL, &(struct itimerval){}, NULL));
+}
+
+static void *count(void *unused)
+{
+	for (int i = 0; i < ROUNDS; i++) {
+		shared->counter++;
+		expect(!pthread_mutex_lock(&shared->mutex), "no lock");
+		shared->protected++;
+		expect(!pthread_mutex_unlock(&shared->mutex), "no unlock");
+		/* Another thread's stub must survive changes of the layout. */
+		must(munmap(must(mmap(NULL, 3 * PAGE, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)),
+			    3 * PAGE));
+	}
+	return unused;
+}
+
+static void init_mutex(pthread_mutex_t *mutex, int robustness, int protocol)
+{
+	pthread_mutexattr_t attributes;
+
+	pthread_mutexattr_init(&attributes);
+	pthread_mutexattr_setpshared(&attributes, PTHREAD_PROCESS_SHARED);
+	pthread_mutexattr_setrobust(&attributes, robustness);
+	pthread_mutexattr_setprotocol(&attributes, protocol);
+	expect(!pthread_mutex_init(mutex, &attributes), "no mutex");
+}
+
+/* The process that stays at home counts along, and then takes the robust mutexes on request. */
+__attribute__((noreturn))
+static void serve_at_home(int start)
+{
+	char part;
+
+	map_file();
+	while (must(read(start, &part, 1))) {
+		if (part == 'c')
+			count(NULL);
+		for (int i = 0; part == 'r' && i < 2; i++) {
+			must(sem_post(&shared->reply));
+			expect(pthread_mutex_lock(&shared->robust[i]) == EOWNERDEAD, "mutex %d", i);
+		}
+		must(sem_post(&shared->reply));
+	}
+	_exit(0);
+}
+
+static int to_home;
+
+/* Two threads, a child on their node and a process at home lose no update. */
+static void counters(void)
+{
+	pthread_t thread;
+	pid_t child;
+
+	shared->counter = shared->protected = 0;
+	init_mutex(&shared->mutex, PTHREAD_MUTEX_STALLED, PTHREAD_PRIO_NONE);
+	must(sem_init(&shared->reply, 1, 0));
+	child = probe_helper();
+	if (!child) {
+		count(NULL);
+		expect(current_node() == node, "the child has left node %d", node);
+		_exit(0);
+	}
+	must(write(to_home, "c", 1));
+	expect(!pthread_create(&thread, NULL, count, NULL), "no thread");
+	count(NULL);
+	must(sem_wait(&shared->reply));
+	pthread_join(thread, NULL);
+	probe_reap(child);
+	expect(shared->counter == 4 * ROUNDS && shared->protected == 4 * ROUNDS, "%lu and %lu",
+	       shared->counter, shared->protected);
+}
+
+/* The death of a guest releases its robust mutexes, with and without priority inheritance. */
+static void robust(void)
+{
+	pid_t owner;
+
+	init_mutex(&shared->robust[0], PTHREAD_MUTEX_ROBUST, PTHREAD_PRIO_NONE);
+	init_mutex(&shared->robust[1], PTHREAD_MUTEX_ROBUST, PTHREAD_PRIO_INHERIT);
+	must(sem_init(&shared->request, 1, 0));
+	must(sem_init(&shared->reply, 1, 0));
+	owner = probe_helper();
+	if (!owner) {
+		for (int i = 0; i < 2; i++)
+			expect(!pthread_mutex_lock(&shared->robust[i]), "mutex %d", i);
+		expect(current_node() == node, "the owner has left node %d", node);
+		must(sem_post(&shared->request));
+		for (;;)
+			pause();
+	}
+	must(sem_wait(&shared->request));
+	must(write(to_home, "r", 1));
+	must(sem_wait(&shared->reply));
+	must(kill(owner, SIGKILL));
+	must(waitpid(owner, NULL, 0));
+	for (int i = 0; i < 2; i++)
+		must(sem_wait(&shared->reply));
+}
+
+/* A mapping that would be too slow to use is refused. */
+static void refusal(void)
+{
+	void *start = mmap(NULL, 2 << 20, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+
+	expect(node ? start == MAP_FAILED && errno == ENOMEM : start != MAP_FAILED, "%p", start);
+}
+
+static void leave_home(size_t ballast)
+{
+	int fd = must(open("/proc/self/goto", O_WRONLY));
+	char *bytes;
+
+	expect(dprintf(fd, "%d", node) > 0, "%s", strerror(errno));
+	close(fd);
+	bytes = must(mmap(NULL, ballast, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0));
+	for (size_t at = 0; at < ballast; at += PAGE)
+		bytes[at] = 1;
+}
+
+int main(int argc, char **argv)
+{
+	static const struct { const char *name; void (*run)(void); } parts[] = {
+		{ "instructions", instructions }, { "faults", faults }, { "signals", signals },
+		{ "counters", counters }, { "robust", robust }, { "refusal", refusal }, {},
+	}, *part;
+	int channel[2];
+	pid_t helper;
+
+	expect(argc > 3, "usage: probe-access NODE MIB PART...");
+	node = atoi(argv[1]);
+	file = must(open(".", O_RDWR | O_TMPFILE, 0600));
+	must(ftruncate(file, SIZE));
+	must(pipe(channel));
+	helper = probe_helper();
+	if (!helper) {
+		close(channel[1]);
+		serve_at_home(channel[0]);
+	}
+	to_home = channel[1];
+	if (node)
+		leave_home(atol(argv[2]) << 20);
+	map_file();
+	for (int i = 3; i < argc; i++) {
+		for (part = parts; part->name && strcmp(part->name, argv[i]); part++)
+			;
+		expect(part->name, "unknown part %s", argv[i]);
+		part->run();
+		expect(current_node() == node, "%s has taken the process from node %d", argv[i], node);
+	}
+	close(to_home);
+	probe_reap(helper);
+	return probe_done();
+}
