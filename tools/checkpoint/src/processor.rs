@@ -45,8 +45,13 @@ impl Processor {
     /// a feature that `clearcpuid=` has cleared, although programs still use it.
     fn with_features(flags: &str, features: &[&str]) -> Self {
         // `/proc/cpuinfo` never shows APX, so existing checkpoints list it as absent everywhere.
-        // A job that uses AMX cannot be saved, and `ospke` stands for protection keys.
-        let matters = |it: &&&str| !["apx_f", "pku"].contains(it) && !it.starts_with("amx");
+        // `ospke` stands for protection keys. A job that uses AMX cannot be saved, but `amx_tile`
+        // enlarges all signal frames, and `sigreturn()` resets the extended registers of a frame
+        // that is larger than those of its node.
+        let matters = |it: &&&str| match **it {
+            "apx_f" | "pku" => false,
+            name => name == "amx_tile" || !name.starts_with("amx"),
+        };
         let mut present = extensions(flags);
         present.extend(features.iter().filter(matters).map(|it| it.to_string()));
         let absent = WITH_REGISTERS.into_iter().filter(|it| !present.contains(*it));
@@ -162,6 +167,6 @@ mod tests {
         let here = Processor::with_features(flags, &["apx_f", "avx", "pku", "sha512", "amx_tile"]);
         Processor::with(flags).check(&here).unwrap();
         let error = here.check(&Processor::with(flags)).unwrap_err();
-        assert!(error.to_string().contains("lacks sha512;"), "{error}");
+        assert!(error.to_string().contains("lacks amx_tile, sha512;"), "{error}");
     }
 }
