@@ -19,6 +19,7 @@ pub(crate) mod eviction;
 mod forward;
 mod futex;
 pub(crate) mod ids;
+mod layout_lock;
 mod leave;
 pub(crate) mod local;
 pub(crate) mod mmap;
@@ -27,6 +28,7 @@ pub(crate) mod pages;
 mod parking;
 pub(crate) mod proc;
 pub(crate) mod resume;
+mod robust;
 pub(crate) mod rpc;
 mod seccomp;
 pub(crate) mod shares;
@@ -51,8 +53,7 @@ use crate::{
         family,
         killable_mutex::{
             new_killable_mutex,
-            KillableMutex,
-            KillableMutexGuard, //
+            KillableMutex, //
         },
         machine,
         mm::{
@@ -60,10 +61,6 @@ use crate::{
             Claim,
             Statm,
             WeakAddressSpace, //
-        },
-        wait::{
-            Deadline,
-            Wait, //
         },
     },
     wire::{
@@ -196,13 +193,6 @@ pub(crate) struct Guest {
 }
 
 impl Guest {
-    /// Takes `layout`. The holder may be frozen while it waits for home, so this wait must be
-    /// freezable too. The caller holds no locks.
-    fn lock_layout(&self) -> Result<KillableMutexGuard<'_, ()>> {
-        let guard = self.layout.enter(Wait::Freezable, Deadline::NEVER)?;
-        self.stub_gate.await_open().map(|()| guard)
-    }
-
     /// Creates a guest for the current task, whose address space must be complete.
     pub(crate) fn new(
         origin: Origin,

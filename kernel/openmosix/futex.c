@@ -108,6 +108,14 @@ u64 openmosix_futex_waited(u64 timeout)
 }
 
 /**
+ * openmosix_robust_list - get the user address of the current thread's robust list, or 0
+ */
+u64 openmosix_robust_list(void)
+{
+	return (unsigned long)current->futex.robust_list;
+}
+
+/**
  * openmosix_pending_futex - get the robust futex that the current thread is locking or unlocking
  *
  * Return: the user address of the futex word, or 0.

@@ -12,10 +12,12 @@
  *
  * Functions that take a VMA require mmap_lock. The others take the lock themselves.
  */
+#include <linux/file.h>
 #include <linux/fs.h>
 #include <linux/futex.h>
 #include <linux/hugetlb.h>
 #include <linux/mm.h>
+#include <linux/openmosix/access.h>
 #include <linux/openmosix/shared.h>
 #include <linux/openmosix/stay.h>
 #include <linux/openmosix/vma.h>
@@ -293,6 +295,33 @@ bool openmosix_mark_new_shared(unsigned long addr)
 	if (kept)
 		openmosix_mark(addr, VM_OPENMOSIX_KEPT);
 	return kept;
+}
+
+/**
+ * openmosix_would_alias - check a new mapping of the current deputy against those of the same file
+ * @fd: the file
+ * @is_shared: the new mapping is shared
+ *
+ * Return: true if the guest would store through a home-resident mapping of the file, and keep its
+ * own copy of the pages for another mapping.
+ */
+bool openmosix_would_alias(u32 fd, bool is_shared)
+{
+	CLASS(fd, opened)(fd);
+	struct file *file = fd_file(opened);
+	struct vm_area_struct *vma;
+
+	if (!file)
+		return false;
+	if (is_shared ? !(file->f_mode & FMODE_WRITE) : !mapping_writably_mapped(file->f_mapping))
+		return false;
+	guard(mmap_read_lock)(current->mm);
+	VMA_ITERATOR(vmi, current->mm, 0);
+	for_each_vma(vmi, vma)
+		if (vma->vm_file && vma->vm_file->f_mapping == file->f_mapping &&
+		    openmosix_is_home_resident(vma) != is_shared)
+			return true;
+	return false;
 }
 
 /**

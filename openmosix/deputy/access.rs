@@ -97,8 +97,12 @@ impl Deputy {
         if let Some(failure) = failure {
             flags.set(failure, true);
         }
-        let data = data.get(..done).unwrap_or_default();
-        self.stream.send(frame.seq(), &Accessed { flags, data })
+        let reply = Accessed {
+            flags,
+            failed_at: done as u16,
+            data: data.get(..done).unwrap_or_default(),
+        };
+        self.stream.send(frame.seq(), &reply)
     }
 
     /// Returns whether the process is to make its accesses at home.
@@ -106,7 +110,7 @@ impl Deputy {
         process.fits_home() && !self.pages.failed_returns.are_recent()
     }
 
-    /// Makes an access. Counts in `done` the bytes of `data` that it has filled.
+    /// Makes an access. Counts in `done` the bytes that have not failed, and fills as many of `data`.
     fn perform(
         &self,
         access: &Access<'_>,
@@ -130,10 +134,20 @@ impl Deputy {
                 Ok(())
             });
         }
-        parts.try_for_each(|(addr, _)| self.check_page(addr, bindings::PROT_WRITE))?;
         let Some(update) = access.update else {
+            // A store across two pages writes nothing if one of them faults.
+            parts.try_for_each(|(addr, part_len)| {
+                self.check_page(addr, bindings::PROT_WRITE)?;
+                if part_len < len {
+                    access::update(addr, 1, |byte| byte).map_err(bus_error)?;
+                }
+                *done += part_len;
+                Ok(())
+            })?;
+            *done = 0;
             return write(addr, access.data).map_err(bus_error);
         };
+        self.check_page(addr, bindings::PROT_WRITE)?;
         let old = access::update(addr, len, |old| update.apply(old, len)).map_err(bus_error)?;
         (data.iter_mut().zip(old.to_le_bytes())).for_each(|(to, it)| *to = it);
         *done = len;

@@ -41,9 +41,7 @@ impl Deputy {
 
     /// Returns whether a call could use stale pages, or lose stores, unless the process is at home.
     pub(super) fn is_unsafe_remotely(&self, process: &Process, call: &Call<'_>) -> bool {
-        let [_, len, _, _, fd, _] = call.args;
-        let is_too_slow = || len > MAX_REMOTE_MAPPING || !sys::access::is_regular_file(fd as u32);
-        if maps_file_writable(call) && is_too_slow() {
+        if is_mapping_unusable(call) {
             return true;
         }
         if self.is_home_futex(call) {
@@ -110,6 +108,19 @@ fn maps_file_writable(call: &Call<'_>) -> bool {
     syscall::special(call.nr) == Some(Special::Mmap)
         && prot & bindings::PROT_WRITE != 0
         && flags & (bindings::MAP_SHARED | bindings::MAP_ANONYMOUS) == bindings::MAP_SHARED
+}
+
+/// Returns whether a call creates a file mapping that a guest cannot use as home-resident memory.
+fn is_mapping_unusable(call: &Call<'_>) -> bool {
+    let [_, len, prot, flags, fd, _] = call.args;
+    let has = |flag: u32| flags as u32 & flag != 0;
+    if syscall::special(call.nr) != Some(Special::Mmap) || has(bindings::MAP_ANONYMOUS) {
+        return false;
+    }
+    let is_too_slow = || len > MAX_REMOTE_MAPPING || !sys::access::is_regular_file(fd as u32);
+    (maps_file_writable(call) && is_too_slow())
+        || (has(bindings::MAP_SHARED) && prot as u32 & bindings::PROT_EXEC != 0)
+        || sys::access::would_alias(fd as u32, has(bindings::MAP_SHARED))
 }
 
 /// Returns whether a call accesses memory that is not part of its message. Such a call works on

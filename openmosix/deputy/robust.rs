@@ -9,13 +9,14 @@
 //! memory.
 
 use crate::{
+    access::ROBUST_LIST_LEN,
     retry,
     sys::{
         access,
         mm::{
             AddressSpace,
             HOME_RESIDENT, //
-        }, //
+        },
     },
 };
 use kernel::{
@@ -29,9 +30,6 @@ const WORD: usize = size_of::<u32>();
 const WAITERS: u128 = 1 << 31;
 const OWNER_DIED: u128 = 1 << 30;
 const OWNER: u128 = OWNER_DIED - 1;
-
-/// `ROBUST_LIST_LIMIT`: the kernel releases no more than this many mutexes of a thread.
-const MAX_FUTEXES: usize = 2048;
 
 /// Returns the owner of a futex in home-resident memory, which is 0 if it is unlocked.
 fn owner_of(mm: &AddressSpace, addr: u64) -> Option<u32> {
@@ -63,7 +61,7 @@ impl RobustFutexes {
         let mut addresses = self.addresses.lock();
         // The memory of an unlocked mutex may be reused.
         addresses.retain(|addr| *addr != pending && is_own(mm, *addr));
-        if pending == 0 || addresses.len() >= MAX_FUTEXES {
+        if pending == 0 || addresses.len() >= ROBUST_LIST_LEN {
             return Ok(());
         }
         retry::during_shortage(|| Ok(addresses.push(pending, GFP_KERNEL)?))

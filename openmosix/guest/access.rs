@@ -19,11 +19,11 @@ use crate::{
         instruction::Instruction,
         plan::{
             self,
+            AccessPlan,
             Operand,
             OperandUse,
-            Plan,
             Source,
-            Transfer, //
+            StringStep, //
         },
         stub::{
             stored_runs,
@@ -51,7 +51,8 @@ use crate::{
         access::{
             Access,
             AccessFlag,
-            Update, //
+            Update,
+            UpdateOp, //
         },
         prepare::Reason, //
     },
@@ -68,7 +69,8 @@ const SEGV_ACCERR: i32 = 2;
 const BUS_ADRERR: i32 = 2;
 
 /// The reason for which an instruction does not complete.
-enum Obstacle {
+#[derive(Clone, Copy)]
+pub(super) enum Obstacle {
     /// Home wants the process back, or cannot make this access.
     NeedsHome,
     /// The instruction works only at home.
@@ -85,19 +87,29 @@ impl From<Error> for Obstacle {
     }
 }
 
-fn is_at_home(addr: u64) -> Result<bool> {
+/// Returns whether `addr` is in home-resident memory.
+pub(super) fn is_at_home(addr: u64) -> Result<bool> {
     Ok(AddressSpace::current()?.range_has(addr, 1, HOME_RESIDENT))
 }
 
-/// Returns the signal for a failed access to this node's memory.
+/// Returns the signal if the layout forbids an access that needs one of the rights in `prot`.
+fn violation(addr: u64, prot: u32) -> Option<Obstacle> {
+    let code = match AddressSpace::current().ok()?.vma_at(addr) {
+        None => SEGV_MAPERR,
+        Some(vma) if vma.prot & prot == 0 => SEGV_ACCERR,
+        Some(_) => return None,
+    };
+    Some(Obstacle::Signal(bindings::SIGSEGV, code, addr))
+}
+
+/// Returns the outcome of a failed access to this node's memory.
 fn local_fault(addr: u64, len: usize, prot: u32) -> Obstacle {
-    let vma = AddressSpace::current().ok().and_then(|mm| mm.vma_at(addr));
-    match vma {
-        // Only the second page may be at fault, and it may be at home.
-        _ if addr as usize % PAGE + len > PAGE => Obstacle::Unsupported,
-        None => Obstacle::Signal(bindings::SIGSEGV, SEGV_MAPERR, addr),
-        Some(vma) if vma.prot & prot == 0 => Obstacle::Signal(bindings::SIGSEGV, SEGV_ACCERR, addr),
-        Some(_) => Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr),
+    let last = addr.wrapping_add(len as u64 - 1) & !(PAGE as u64 - 1);
+    match violation(addr, prot) {
+        Some(signal) => signal,
+        // The second page may be at home.
+        None if last > addr => violation(last, prot).unwrap_or(Obstacle::Unsupported),
+        None => Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr),
     }
 }
 
@@ -129,11 +141,7 @@ impl GuestThread {
             (_, StubPhase::Faulted { signal, code }) if signal == bindings::SIGFPE => {
                 Err(Obstacle::Signal(signal, code, instruction.before.ip))
             }
-            _ if instruction.ends_file => {
-                let addr = operand.addr + instruction.readable as u64;
-                Err(Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr))
-            }
-            _ => Err(Obstacle::Unsupported),
+            _ => Err(instruction.beyond),
         };
         self.conclude_access(ended)
     }
@@ -143,11 +151,12 @@ impl GuestThread {
         sys::task::raise_resume();
         match outcome {
             Ok(()) => Ok(()),
-            Err(Obstacle::NeedsHome) => self.leave_to_repeat(Reason::Failed).map(drop),
-            Err(Obstacle::Unsupported) => match self.leave_to_repeat(Reason::Failed)? {
-                true => Ok(()),
-                false => Ok(self.report_unsupported()),
-            },
+            Err(Obstacle::NeedsHome | Obstacle::Unsupported) => {
+                if !self.leave_to_repeat(Reason::Failed)? {
+                    self.report_wait();
+                }
+                Ok(())
+            }
             Err(Obstacle::Signal(signal, code, addr)) => {
                 access::force_fault(signal, code, addr, self.state().fault.is_write);
                 Ok(())
@@ -156,10 +165,23 @@ impl GuestThread {
         }
     }
 
-    /// Logs, once for each instruction, why the thread waits.
-    fn report_unsupported(&self) {
+    /// Logs the second return in a row that has failed for one instruction. After the first, home
+    /// makes the access if it can.
+    fn report_wait(&self) {
         let ip = self.state().fault.ip;
-        if self.update(|state| core::mem::replace(&mut state.reported_ip, ip)) != ip {
+        let failures = self.update(|state| {
+            let (last_ip, count) = state.failed_returns;
+            state.failed_returns = (
+                ip,
+                if last_ip == ip {
+                    count.saturating_add(1)
+                } else {
+                    1
+                },
+            );
+            state.failed_returns.1
+        });
+        if failures == 2 {
             let origin = self.guest.origin();
             pr_warn!(
                 "guest {} of node {}: waits to return home for its instruction at {:#x}\n",
@@ -174,10 +196,10 @@ impl GuestThread {
         let instruction = access::next_instruction().ok_or(Obstacle::Unsupported)?;
         let is_first = !fault.addr.is_multiple_of(PAGE as u64) || is_at_home(fault.addr - 1)?;
         match plan::plan(&instruction, &regs.user(), fault, is_first) {
-            Some(Plan::Run(operand)) if is_at_home(operand.addr)? => {
+            Some(AccessPlan::Run(operand)) if is_at_home(operand.addr)? => {
                 self.run(&instruction, operand, regs)
             }
-            Some(Plan::Move(transfer)) => {
+            Some(AccessPlan::Move(transfer)) => {
                 self.transfer(&transfer)?;
                 regs.set_user(&transfer.after);
                 Ok(())
@@ -203,7 +225,7 @@ impl GuestThread {
             len: instruction.bytes().len() as u64,
             copies: [[0; _], [u8::MAX; _]],
             readable: MAX_OPERAND,
-            ends_file: false,
+            beyond: Obstacle::Unsupported,
         };
         let (len, update) = match operand.usage {
             OperandUse::Store => return Ok(self.begin_stub(run, regs)?),
@@ -216,8 +238,7 @@ impl GuestThread {
             (_, None) => {}
             // The size of the operand is unknown, and it may end before the obstacle.
             (readable @ 1.., Some(obstacle)) if operand.usage == OperandUse::Load => {
-                (run.stub, run.readable) = (stub(readable)?, readable);
-                run.ends_file = matches!(obstacle, Obstacle::Signal(..));
+                (run.stub, run.readable, run.beyond) = (stub(readable)?, readable, obstacle);
             }
             (_, Some(obstacle)) => return Err(obstacle),
         }
@@ -242,9 +263,9 @@ impl GuestThread {
     /// Moves bytes, either end of which may be at home.
     fn transfer(
         &self,
-        &Transfer {
+        &StringStep {
             source, to, len, ..
-        }: &Transfer,
+        }: &StringStep,
     ) -> Result<(), Obstacle> {
         let mut bytes = retry::during_shortage(|| Ok(KVec::from_elem(0, len, GFP_KERNEL)?))?;
         match source {
@@ -259,7 +280,8 @@ impl GuestThread {
             }
             Source::Memory(from) => {
                 let read = User.read(from, &mut bytes);
-                read.map_err(|_| local_fault(from, len, bindings::PROT_READ))?;
+                let prot = bindings::PROT_READ | bindings::PROT_WRITE;
+                read.map_err(|_| local_fault(from, len, prot))?;
             }
         }
         match is_at_home(to)? {
@@ -268,6 +290,16 @@ impl GuestThread {
                 (User.write(to, &bytes)).map_err(|_| local_fault(to, len, bindings::PROT_WRITE))
             }
         }
+    }
+
+    /// Reads home-resident memory. Returns whether it is readable, or `None` if the process is to
+    /// return home.
+    pub(super) fn read_at_home(&self, addr: u64, to: &mut [u8]) -> Result<Option<bool>> {
+        Ok(match self.exchange_bytes(addr, None, &[], to)? {
+            (_, None) => Some(true),
+            (_, Some(Obstacle::NeedsHome)) => None,
+            (_, Some(_)) => Some(false),
+        })
     }
 
     fn write_at_home(&self, addr: u64, data: &[u8]) -> Result<(), Obstacle> {
@@ -284,11 +316,17 @@ impl GuestThread {
         data: &[u8],
         value: &mut [u8],
     ) -> Result<(usize, Option<Obstacle>)> {
+        let robust_futex = access::pending_futex();
+        let may_lock =
+            update.is_some_and(|it| it.op == UpdateOp::CompareSwap && it.operand[0] != 0);
+        if may_lock && self.would_hide_family_mutex(robust_futex)? {
+            return Ok((0, Some(Obstacle::Unsupported)));
+        }
         // Another process may learn from a store of all that this one has done before.
         self.local.end_permit()?;
         let request = Access {
             addr,
-            robust_futex: access::pending_futex(),
+            robust_futex,
             len: u16::try_from(value.len())?,
             update,
             data,
@@ -306,11 +344,13 @@ impl GuestThread {
         }
         let done = reply.data.len();
         (value.get_mut(..done).ok_or(EPROTO)?).copy_from_slice(reply.data);
+        let failed_at = addr.wrapping_add(reply.failed_at.into());
         let obstacle = if reply.flags.contains(AccessFlag::BusError) {
-            let addr = addr + done as u64;
-            Some(Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr))
+            Some(Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, failed_at))
         } else if reply.flags.contains(AccessFlag::NeedsHome) {
-            Some(Obstacle::NeedsHome)
+            let is_read = data.is_empty() && update.is_none();
+            let prot = bindings::PROT_WRITE | if is_read { bindings::PROT_READ } else { 0 };
+            violation(failed_at, prot).or(Some(Obstacle::NeedsHome))
         } else if done == value.len() {
             None
         } else {

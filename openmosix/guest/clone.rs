@@ -64,17 +64,20 @@ impl GuestThread {
         let Some(clone_args) = clone_args else {
             return Ok(CallOutcome::HomeFirst);
         };
-        // Both halves of a child must copy the same layout. A `vfork()` child may change the
-        // layout, so the lock is not held for it.
-        let _guard = (!clone_args.shares_memory())
-            .then(|| self.guest.lock_layout())
-            .transpose()?;
         let finish = |reply: &Reply<'_>, descriptor| match u32::try_from(reply.result) {
             Ok(id) if id > 0 => self.clone_locally(id, clone_args, descriptor),
             _ => reply.result,
         };
-        let result = self.forward_with(nr!(clone), &clone_args.at_home(), regs, finish)?;
-        Ok(CallOutcome::Result(result))
+        let mut clone = || {
+            let result = self.forward_with(nr!(clone), &clone_args.at_home(), regs, finish);
+            result.map(CallOutcome::Result)
+        };
+        // Both halves of a child must copy the same layout. A `vfork()` child may change the
+        // layout, so the lock is not held for it.
+        match clone_args.shares_memory() {
+            true => clone(),
+            false => self.with_layout(clone),
+        }
     }
 
     /// Returns whether the new task can be created on this node.

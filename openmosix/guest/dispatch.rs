@@ -158,7 +158,7 @@ impl GuestThread {
         if let Some(outcome) = self.apply_filters(nr, args, regs)? {
             return Ok(outcome);
         }
-        if self.is_home_futex(nr, args)? {
+        if self.works_on_home_shmem(nr, args)? {
             return self.forward(nr, args, regs).map(CallOutcome::Result);
         }
         if !self.is_single_threaded() || self.is_vfork_child || self.guest.has_family_shmem() {
@@ -220,14 +220,13 @@ impl GuestThread {
             Special::Brk => self.change_layout(nr, args, || self.brk(nr, args, regs)),
             Special::Madvise => self.madvise(nr, args, regs),
             Special::Mincore => self.mincore(nr, args, regs),
-            Special::SigAction => {
-                let _guard = self.guest.lock_layout()?;
-                self.sigaction(nr, args, regs)
-            }
-            Special::SetLimit => self.set_limit(nr, args, regs),
+            Special::SigAction => self.with_layout(|| self.sigaction(nr, args, regs)),
+            // Otherwise two threads could apply their replies in the opposite order.
+            Special::SetLimit => self.with_layout(|| self.set_limit(nr, args, regs)),
             Special::OwnId => self.own_id(nr, args, regs),
             Special::SigProcMask => self.sigprocmask(nr, args, regs),
             Special::Msync => self.forward(nr, args, regs).map(CallOutcome::Result),
+            Special::Exit if !self.unlink_home_mutexes()? => Ok(CallOutcome::HomeFirst),
             Special::Exit => match self.forward(nr, args, regs) {
                 // The thread has exited at home. Local threads may be waiting for its exit.
                 Err(_) if self.rpc.has_ended() => Ok(CallOutcome::Native),
@@ -255,8 +254,6 @@ impl GuestThread {
 
     /// Sets a limit at home, and applies home's limits here.
     fn set_limit(&self, nr: u32, args: &Args, regs: &mut Regs<'_>) -> Result<CallOutcome> {
-        // Otherwise two threads could apply their replies in the opposite order.
-        let _guard = self.guest.lock_layout()?;
         let apply = |reply: &Reply<'_>, _| {
             let limits = &reply.limits;
             sys::task::set_stack_limit(limits.stack_soft, limits.stack_hard);

@@ -5,6 +5,7 @@
 
 use super::{
     dispatch::CallOutcome,
+    shmem,
     thread::GuestThread, //
 };
 use crate::{
@@ -155,20 +156,21 @@ impl GuestThread {
         forward: impl FnOnce() -> Result<CallOutcome>,
     ) -> Result<CallOutcome> {
         // Otherwise home could give another thread an address that is still mapped here.
-        let _guard = self.guest.lock_layout()?;
-        let mm = AddressSpace::current()?;
-        if mm.near_map_limit() {
-            // Home may have fewer mappings, because it merges some that are separate here. The
-            // local half must not hit the limit after the half at home has succeeded.
-            return Ok(CallOutcome::HomeFirst);
-        }
-        self.sync_stacks()?;
-        let outcome = match self.local.try_layout(&mm, nr, args)? {
-            Some(result) => CallOutcome::Result(result),
-            None => forward()?,
-        };
-        self.guest.stack_pages.store(mm.stack_pages(), Relaxed);
-        Ok(outcome)
+        self.with_layout(|| {
+            let mm = AddressSpace::current()?;
+            if mm.near_map_limit() {
+                // Home may have fewer mappings, because it merges some that are separate here. The
+                // local half must not hit the limit after the half at home has succeeded.
+                return Ok(CallOutcome::HomeFirst);
+            }
+            self.sync_stacks()?;
+            let outcome = match self.local.try_layout(&mm, nr, args)? {
+                Some(result) => CallOutcome::Result(result),
+                None => forward()?,
+            };
+            self.guest.stack_pages.store(mm.stack_pages(), Relaxed);
+            Ok(outcome)
+        })
     }
 
     /// Reports stack growth to home, before a forwarded call that may access the stacks.
@@ -311,12 +313,20 @@ impl GuestThread {
         regs: &mut Regs<'_>,
     ) -> Result<CallOutcome> {
         let [start, len, prot, ..] = *args;
-        let writes_file =
-            prot & WRITE != 0 && AddressSpace::current()?.range_has(start, len, 1 << SHARED);
-        if writes_file || gets_key(prot) {
+        let mm = AddressSpace::current()?;
+        let writes_file = prot & WRITE != 0 && mm.range_has(start, len, 1 << SHARED);
+        let is_at_home = mm.range_has(start, len, HOME_RESIDENT);
+        if writes_file || gets_key(prot) || (is_at_home && prot & EXEC != 0) {
             return Ok(CallOutcome::HomeFirst);
         }
         let result = self.forward(nr, args, regs)?;
+        if result == NO_ACCESS && is_at_home {
+            // This node does not know which rights such a mapping may get.
+            return Ok(match shmem::is_one_home_mapping(&mm, start, len) {
+                true => CallOutcome::Result(result),
+                false => CallOutcome::HomeFirst,
+            });
+        }
         // A failed call may have changed the pages before a hole or a forbidden mapping.
         if [0, NO_MEMORY, NO_ACCESS].contains(&result) && cpu::call(nr, args) != result {
             // Home's layout is authoritative.

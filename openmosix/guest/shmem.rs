@@ -33,7 +33,8 @@ use crate::{
         pointers,
         table::ArgSet,
         Args,
-        CallOp, //
+        CallOp,
+        Special, //
     },
     wire::id::NodeId, //
 };
@@ -155,6 +156,12 @@ pub(super) fn maps_home_shmem(mm: &AddressSpace) -> bool {
     mm.range_has(0, u64::MAX, HOME_RESIDENT)
 }
 
+/// Returns whether a range lies within one home-resident mapping.
+pub(super) fn is_one_home_mapping(mm: &AddressSpace, start: u64, len: u64) -> bool {
+    let vma = mm.vma_at(start);
+    vma.is_some_and(|vma| 1 << vma.kind == HOME_RESIDENT && len <= vma.end as u64 - start)
+}
+
 impl GuestThread {
     /// Handles a fault on home-resident shared memory. Does not sleep.
     ///
@@ -175,8 +182,26 @@ impl GuestThread {
         self.points_home(args, || pointers::local_pointers(nr, args))
     }
 
-    /// Returns whether a call works on a futex in home-resident shared memory.
-    pub(super) fn is_home_futex(&self, nr: u32, args: &Args) -> Result<bool> {
+    /// Returns whether a call is an operation on a futex in home-resident shared memory, or advice
+    /// on the pages of such memory. Only home has work to do for it.
+    pub(super) fn works_on_home_shmem(&self, nr: u32, args: &Args) -> Result<bool> {
+        const PAGE_ADVICE: [u32; 7] = [
+            bindings::MADV_WILLNEED,
+            bindings::MADV_DONTNEED,
+            bindings::MADV_REMOVE,
+            bindings::MADV_COLD,
+            bindings::MADV_PAGEOUT,
+            bindings::MADV_POPULATE_READ,
+            bindings::MADV_POPULATE_WRITE,
+        ];
+
+        let [start, len, advice, ..] = *args;
+        if syscall::special(nr) == Some(Special::Madvise) && self.guest.has_home_shmem.load(Relaxed)
+        {
+            let is_for_pages = PAGE_ADVICE.contains(&(advice as u32))
+                || advice as u32 <= bindings::MADV_SEQUENTIAL;
+            return Ok(is_for_pages && is_one_home_mapping(&AddressSpace::current()?, start, len));
+        }
         let is_futex = syscall::operation(nr) == CallOp::Futex;
         Ok(is_futex && self.points_home(args, || pointers::futex_words(args))?)
     }

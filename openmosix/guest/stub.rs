@@ -8,6 +8,7 @@
 //! Locks: a stub is mapped under `Guest::layout`, whose next holder waits at the [`StubGate`].
 
 use super::{
+    access::Obstacle,
     thread::GuestThread,
     Guest, //
 };
@@ -76,13 +77,6 @@ impl StubGate {
 }
 
 impl Guest {
-    fn map_stub(&self, stub: &Stub) -> Result<u64> {
-        let _guard = self.lock_layout()?;
-        let addr = retry::during_shortage(|| access::map_stub(stub.code()))?;
-        self.stub_gate.is_closed.store(true, Release);
-        Ok(addr)
-    }
-
     fn unmap_stub(&self, addr: u64) -> Result {
         let unmapped = retry::during_shortage(|| access::unmap_stub(addr));
         self.stub_gate.is_closed.store(false, Release);
@@ -118,8 +112,8 @@ pub(super) struct StubInstruction {
     /// The initial content of the two copies, of which `readable` bytes exist.
     pub(super) copies: [[u8; MAX_OPERAND]; 2],
     pub(super) readable: usize,
-    /// The byte after the readable ones causes a bus error.
-    pub(super) ends_file: bool,
+    /// The outcome of an access beyond these.
+    pub(super) beyond: Obstacle,
 }
 
 /// A stub that is mapped.
@@ -157,7 +151,10 @@ impl MappedStub {
 impl GuestThread {
     /// Makes the thread enter user mode at a stub for `instruction`.
     pub(super) fn begin_stub(&self, instruction: StubInstruction, regs: &mut Regs<'_>) -> Result {
-        let addr = self.guest.map_stub(&instruction.stub)?;
+        let guard = self.lock_layout(regs)?;
+        let addr = retry::during_shortage(|| access::map_stub(instruction.stub.code()))?;
+        self.guest.stub_gate.is_closed.store(true, Release);
+        drop(guard);
         *self.stub.lock() = Some(MappedStub { addr, instruction });
         for (copy, at) in instruction.copies.iter().zip(instruction.stub.copies) {
             let content = copy.get(..instruction.readable).ok_or(EINVAL)?;

@@ -23,6 +23,9 @@ pub mod update;
 /// The size of the largest operand, which is also that of a cache line.
 pub const MAX_OPERAND: usize = 64;
 
+/// `ROBUST_LIST_LIMIT`: the kernel releases no more than this many mutexes of a thread.
+pub const ROBUST_LIST_LEN: usize = 2048;
+
 /// The user registers on which a memory access depends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UserRegisters {

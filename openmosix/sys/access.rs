@@ -22,10 +22,14 @@ safe_calls! {
     force_fault = openmosix_force_fault(signal: u32, code: i32, addr: u64, is_write: bool);
     /// Returns the futex of the robust mutex that the thread is locking or unlocking, or 0.
     pending_futex = openmosix_pending_futex() -> u64;
+    /// Returns the address of the head of the thread's robust list, or 0.
+    robust_list = openmosix_robust_list() -> u64;
     /// Returns the value by which a futex names the current thread as its owner.
     futex_owner_id = openmosix_futex_owner_id() -> u32;
     /// Wakes one waiter of a shared futex.
     wake_futex = openmosix_wake_futex(addr: u64);
+    /// Returns whether a new mapping of `fd` would miss stores through another mapping of the process.
+    would_alias = openmosix_would_alias(fd: u32, is_shared: bool) -> bool;
     /// Returns whether `fd` is a regular file.
     is_regular_file = openmosix_is_regular_file(fd: u32) -> bool;
 }

@@ -16,6 +16,7 @@
 #include <setjmp.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/time.h>
 #include <ucontext.h>
 
@@ -159,10 +160,15 @@ static void faults(void)
 	expect_fault(SIGBUS, memory + PAGE + 8, "mov %%rax, 4104(%%rbx)");
 	expect_fault(SIGBUS, memory + PAGE + 8, "lock incq 4104(%%rbx)");
 	expect_fault(SIGBUS, memory + PAGE, "mov 4092(%%rbx), %%rax");
+	expect_fault(SIGBUS, memory + PAGE, "movq $-1, 4092(%%rbx)");
 	must(ftruncate(file, SIZE));
-	must(mprotect(memory, PAGE, PROT_READ));
-	expect_fault(SIGSEGV, memory, "movb $1, (%%rbx)");
-	must(mprotect(memory, PAGE, PROT_READ | PROT_WRITE));
+	must(mprotect(memory + PAGE, PAGE, PROT_READ));
+	expect_fault(SIGSEGV, memory + PAGE, "movb $1, 4096(%%rbx)");
+	expect_fault(SIGSEGV, memory + PAGE, "movq $-1, 4092(%%rbx)");
+	expect_fault(SIGSEGV, memory + SIZE, "mov 8188(%%rbx), %%rax");
+	expect(!*(uint32_t *)(memory + PAGE - 4), "a store that has faulted has written a part");
+	must(mprotect(memory + PAGE, PAGE, PROT_READ | PROT_WRITE));
+	must(madvise(memory, SIZE, MADV_WILLNEED));
 	for (int i = 0; i < 3; i++)
 		signal(numbers[i], SIG_DFL);
 }
@@ -291,12 +297,91 @@ static void robust(void)
 		must(sem_wait(&shared->reply));
 }
 
-/* A mapping that would be too slow to use is refused. */
+static pthread_mutex_t private_mutex;
+
+static void *lock_both(void *unused)
+{
+	expect(!pthread_mutex_lock(&private_mutex), "no private lock");
+	expect(!pthread_mutex_lock(&shared->robust[0]), "no shared lock");
+	return unused;
+}
+
+/* A thread that exits releases its robust mutexes on both nodes. */
+static void mixed(void)
+{
+	pthread_t thread;
+
+	init_mutex(&private_mutex, PTHREAD_MUTEX_ROBUST, PTHREAD_PRIO_NONE);
+	init_mutex(&shared->robust[0], PTHREAD_MUTEX_ROBUST, PTHREAD_PRIO_NONE);
+	expect(!pthread_create(&thread, NULL, lock_both, NULL), "no thread");
+	pthread_join(thread, NULL);
+	for (int i = 0; i < 2; i++) {
+		pthread_mutex_t *mutex = i ? &private_mutex : &shared->robust[0];
+
+		expect(pthread_mutex_lock(mutex) == EOWNERDEAD, "mutex %d", i);
+		pthread_mutex_unlock(mutex);
+	}
+}
+
+static void *change_limits(void *unused)
+{
+	struct rlimit limit;
+
+	for (must(getrlimit(RLIMIT_AS, &limit));;)
+		must(setrlimit(RLIMIT_AS, &limit));
+	return unused;
+}
+
+/* Job control stops a process in which one thread waits for another's change of the layout. */
+static void stops(void)
+{
+	pid_t child = probe_helper();
+	pthread_t thread;
+	int status;
+
+	if (!child) {
+		for (int i = 0; i < 2; i++)
+			expect(!pthread_create(&thread, NULL, change_limits, NULL), "no thread");
+		for (;;)
+			shared->counter++;
+	}
+	for (int i = 0; i < 6; i++) {
+		for (unsigned long before = shared->counter; shared->counter - before < 2;)
+			;
+		must(kill(child, SIGSTOP));
+		must(waitpid(child, &status, WUNTRACED));
+		expect(WIFSTOPPED(status), "status %#x", status);
+		must(kill(child, SIGCONT));
+	}
+	must(kill(child, SIGKILL));
+	must(waitpid(child, NULL, 0));
+}
+
+static void expect_refused(size_t size, int prot, int flags)
+{
+	void *start = mmap(NULL, size, prot, flags, file, 0);
+
+	expect(node ? start == MAP_FAILED && errno == ENOMEM : !munmap(start, size), "%p", start);
+}
+
+/* Mappings that would be too slow, or would miss the program's own stores, are refused. */
 static void refusal(void)
 {
-	void *start = mmap(NULL, 2 << 20, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+	char path[32];
+	void *start;
+	int reader;
 
-	expect(node ? start == MAP_FAILED && errno == ENOMEM : start != MAP_FAILED, "%p", start);
+	expect_refused(2 << 20, PROT_READ | PROT_WRITE, MAP_SHARED);
+	expect_refused(PAGE, PROT_READ | PROT_EXEC, MAP_SHARED);
+	expect_refused(PAGE, PROT_READ, MAP_PRIVATE);
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", file);
+	reader = must(open(path, O_RDONLY));
+	start = must(mmap(NULL, PAGE, PROT_READ, MAP_SHARED, reader, 0));
+	expect(mprotect(start, PAGE, PROT_READ | PROT_WRITE) && errno == EACCES, "%s", strerror(errno));
+	shared->counter = 7;
+	expect(((struct shared *)start)->counter == 7, "a second mapping has missed a store");
+	must(munmap(start, PAGE));
+	close(reader);
 }
 
 static void leave_home(size_t ballast)
@@ -315,7 +400,8 @@ int main(int argc, char **argv)
 {
 	static const struct { const char *name; void (*run)(void); } parts[] = {
 		{ "instructions", instructions }, { "faults", faults }, { "signals", signals },
-		{ "counters", counters }, { "robust", robust }, { "refusal", refusal }, {},
+		{ "counters", counters }, { "robust", robust }, { "mixed", mixed },
+		{ "stops", stops }, { "refusal", refusal }, {},
 	}, *part;
 	int channel[2];
 	pid_t helper;

@@ -157,7 +157,7 @@ static void requeued(void)
 	const struct wait *wait = choose(waits);
 	struct call call;
 
-	/* A process with one thread would come home for FUTEX_UNLOCK_PI. */
+	/* A process with one thread would come home for most operations on a PI futex. */
 	start_idle_threads(1);
 	go_away();
 	for (probe_round = 0; probe_round < 4; probe_round++) {

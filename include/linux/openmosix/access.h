@@ -31,9 +31,13 @@ int openmosix_user_store(u64 addr, size_t len, u64 value);
 int openmosix_user_cmpxchg(u64 addr, size_t len, u64 old[2], const u64 new[2]);
 
 /* kernel/openmosix/futex.c */
+u64 openmosix_robust_list(void);
 u64 openmosix_pending_futex(void);
 u32 openmosix_futex_owner_id(void);
 void openmosix_wake_futex(u64 addr);
+
+/* mm/openmosix/shared.c */
+bool openmosix_would_alias(u32 fd, bool is_shared);
 
 /* kernel/openmosix/descriptors.c */
 bool openmosix_is_regular_file(u32 fd);

@@ -32,11 +32,11 @@ const DOWNWARDS: u64 = 1 << 10;
 
 /// The way in which a guest completes an instruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Plan {
+pub enum AccessPlan {
     /// The instruction runs in a [stub](super::stub).
     Run(Operand),
     /// The kernel moves the bytes, and then installs the registers.
-    Move(Transfer),
+    Move(StringStep),
 }
 
 /// The memory operand of an instruction that runs in a stub.
@@ -49,7 +49,7 @@ pub struct Operand {
     pub usage: OperandUse,
 }
 
-/// What an instruction does with its operand.
+/// The effect of an instruction on its operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperandUse {
     /// It reads at most [`MAX_OPERAND`] bytes.
@@ -64,7 +64,7 @@ pub enum OperandUse {
 
 /// One step of `MOVS` or `STOS`, or a `PUSH`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Transfer {
+pub struct StringStep {
     pub source: Source,
     pub to: u64,
     /// The number of bytes, at most [`PAGE`].
@@ -73,7 +73,7 @@ pub struct Transfer {
     pub after: UserRegisters,
 }
 
-/// The origin of the bytes of a [`Transfer`].
+/// The origin of the bytes of a [`StringStep`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     Memory(u64),
@@ -91,13 +91,13 @@ pub fn plan(
     regs: &UserRegisters,
     fault: &UserFault,
     is_first: bool,
-) -> Option<Plan> {
+) -> Option<AccessPlan> {
     if regs.flags & TRAP != 0 {
         return None;
     }
     let (map, opcode) = instruction.opcode()?;
     if let (0, 0xa4 | 0xa5 | 0xaa | 0xab) = (map, opcode) {
-        return Some(Plan::Move(string_step(instruction, opcode, regs)));
+        return Some(AccessPlan::Move(string_step(instruction, opcode, regs)));
     }
     let encoded = instruction.address(regs, fault, is_first)?;
     let skipped = bit_word_offset(instruction, (map, opcode), regs);
@@ -108,7 +108,7 @@ pub fn plan(
         return None;
     }
     if (map, opcode, instruction.extension()) == (0, 0xff, 6) {
-        return Some(Plan::Move(push(instruction, addr, regs)));
+        return Some(AccessPlan::Move(push(instruction, addr, regs)));
     }
     let is_locked = instruction.has_prefix(LOCK) || matches!((map, opcode), (0, 0x86 | 0x87));
     let usage = match modification(instruction, (map, opcode), regs) {
@@ -118,7 +118,7 @@ pub fn plan(
         _ if fault.is_write => OperandUse::Store,
         _ => OperandUse::Load,
     };
-    Some(Plan::Run(Operand {
+    Some(AccessPlan::Run(Operand {
         addr,
         skipped,
         usage,
@@ -218,12 +218,12 @@ fn modification(
     })
 }
 
-fn push(instruction: &Instruction, from: u64, regs: &UserRegisters) -> Transfer {
+fn push(instruction: &Instruction, from: u64, regs: &UserRegisters) -> StringStep {
     let len = if instruction.word_len() == 2 { 2 } else { 8 };
     let mut after = *regs;
     after.add(SP, (len as u64).wrapping_neg());
     after.ip = regs.ip.wrapping_add(instruction.bytes().len() as u64);
-    Transfer {
+    StringStep {
         source: Source::Memory(from),
         to: after.get(SP),
         len,
@@ -233,7 +233,7 @@ fn push(instruction: &Instruction, from: u64, regs: &UserRegisters) -> Transfer 
 
 /// Returns the next step of `MOVS` or `STOS`, which stays within one page of each operand unless it
 /// moves a single element.
-fn string_step(instruction: &Instruction, opcode: u8, regs: &UserRegisters) -> Transfer {
+fn string_step(instruction: &Instruction, opcode: u8, regs: &UserRegisters) -> StringStep {
     let size = match opcode & 1 {
         0 => 1,
         _ => instruction.word_len(),
@@ -262,7 +262,7 @@ fn string_step(instruction: &Instruction, opcode: u8, regs: &UserRegisters) -> T
         after.ip = regs.ip.wrapping_add(instruction.bytes().len() as u64);
     }
     let (value, len) = (regs.get(AX), len as usize);
-    Transfer {
+    StringStep {
         source: match copies {
             true => Source::Memory(from),
             false => Source::Pattern { value, len: size },

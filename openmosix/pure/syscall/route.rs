@@ -130,6 +130,8 @@ fn futex(op: u64) -> Route {
     const LOCK_PI2: u32 = 13;
 
     match int(op) & !FUTEX_FLAGS {
+        // This looks up no owner. glibc uses it to test for priority inheritance.
+        UNLOCK_PI if wake(op) == Route::Guest => Route::Guest,
         LOCK_PI | UNLOCK_PI | TRYLOCK_PI | WAIT_REQUEUE_PI | CMP_REQUEUE_PI | LOCK_PI2 => {
             Route::HomeFirst
         }

@@ -71,6 +71,8 @@ pub struct Entry {
     pub blocks_on: ArgSet,
     /// The descriptors whose contents or size it reads or changes.
     pub accesses: ArgSet,
+    /// The pointers that the guest's node may follow, if the description does not tell them.
+    pub follows: Option<ArgSet>,
     /// An in/out argument, and the fields of it that the call sets.
     pub sets: Option<(u8, OutputFields)>,
     /// The call waits on a System V semaphore set or message queue. Removing that object ends a
@@ -237,6 +239,7 @@ const fn bare(nr: u16, name: &'static str, class: Class) -> Entry {
         operation: Other,
         blocks_on: ArgSet(0),
         accesses: ArgSet(0),
+        follows: None,
         sets: None,
         is_queued: false,
         replayed_for: None,
@@ -321,6 +324,11 @@ impl Entry {
 
     const fn accesses(mut self, args: &[u8]) -> Self {
         self.accesses = ArgSet::of(args);
+        self
+    }
+
+    const fn follows(mut self, args: &[u8]) -> Self {
+        self.follows = Some(ArgSet::of(args));
         self
     }
 

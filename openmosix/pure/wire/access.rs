@@ -61,6 +61,8 @@ pub enum UpdateOp {
 pub struct Accessed<'a> {
     /// The outcome.
     pub flags: Flags<AccessFlag>,
+    /// The offset of the first byte that has failed, if the access has.
+    pub failed_at: u16,
     /// The bytes that were read, or those before an update. A read that fails in its second page
     /// returns the part in the first.
     pub data: &'a [u8],

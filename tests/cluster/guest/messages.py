@@ -168,7 +168,7 @@ UpdateOp = c.numbers("UpdateOp", ADD=1, AND=2, OR=3, XOR=4, NEGATE=5, SWAP=6, CO
 Update = c.record("Update", op=c.U32, operand=c.Array(c.U64, 2), expected=c.Array(c.U64, 2))
 Access = c.message("Access", 0x5a, addr=c.U64, robust_futex=c.U64, len=c.U16, update=c.Counted(Update), data=c.Octets())
 AccessFlag = c.bits("AccessFlag", NEEDS_HOME=1, BUS_ERROR=2, PAUSE=4)
-Accessed = c.message("Accessed", 0x5b, flags=c.U16, data=c.Octets())
+Accessed = c.message("Accessed", 0x5b, flags=c.U16, failed_at=c.U16, data=c.Octets())
 Fetch = c.message("Fetch", 0x60, addr=c.U64, count=c.U64)
 NoPageCause = c.numbers("NoPageCause", FAULT=1, EMPTY=2, LOST=3, CHANGED=4)
 NoPage = c.message("NoPage", 0x61, addr=c.U64, count=c.U32, why=c.U32)

@@ -29,9 +29,11 @@ def parts(names, cluster):
 
 
 add("access/synchronization", "Counters, mutexes, semaphores and signals keep their meaning in memory at home",
-    partial(parts, ["counters", "robust", "signals", "faults", "refusal"]), unequal=True, debug=True)
+    partial(parts, ["robust", "counters", "mixed", "signals", "faults", "refusal"]), unequal=True, debug=True)
 add("access/instructions", "Instructions have the same effect on memory at home as on private memory",
     partial(parts, ["instructions"]), unequal=True, slow=True, debug=True)
+add("access/stops", "Job control stops a process whose threads wait for each other's changes of the layout",
+    partial(parts, ["stops"]), unequal=True, slow=True, debug=True)
 
 
 @scenario("access/programs", unequal=True, slow=True)

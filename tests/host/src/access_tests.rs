@@ -8,7 +8,7 @@ use crate::{
         UserFault, UserRegisters,
         instruction::Instruction,
         piece_len,
-        plan::{Operand, OperandUse, Plan, Source, plan},
+        plan::{AccessPlan, Operand, OperandUse, Source, plan},
         register::{AX, CX, DI, SI},
         stub::{Stub, stored_runs},
         update::is_atomic,
@@ -47,7 +47,7 @@ fn registers() -> UserRegisters {
     }
 }
 
-fn plan_with(text: &str, regs: &UserRegisters, addr: u64, is_first: bool) -> Option<Plan> {
+fn plan_with(text: &str, regs: &UserRegisters, addr: u64, is_first: bool) -> Option<AccessPlan> {
     let (ip, is_write) = (IP, false);
     let fault = UserFault { ip, addr, is_write };
     plan(&instruction(text), regs, &fault, is_first)
@@ -61,8 +61,8 @@ fn operand_at(text: &str, offset: i64, is_first: bool) -> Option<i64> {
         BASE.wrapping_add_signed(offset),
         is_first,
     )? {
-        Plan::Run(operand) => Some(operand.addr.wrapping_sub(BASE) as i64),
-        Plan::Move(_) => panic!("{text} is no string instruction"),
+        AccessPlan::Run(operand) => Some(operand.addr.wrapping_sub(BASE) as i64),
+        AccessPlan::Move(_) => panic!("{text} is no string instruction"),
     }
 }
 
@@ -157,7 +157,7 @@ fn a_string_step_ends_with_a_page_or_an_overlap() {
         let mut regs = registers();
         regs.set(SI, from);
         regs.set(CX, count);
-        let Some(Plan::Move(step)) = plan_with(text, &regs, BASE, true) else {
+        let Some(AccessPlan::Move(step)) = plan_with(text, &regs, BASE, true) else {
             panic!("{text}");
         };
         assert_eq!(step.after.get(DI), BASE + step.len as u64);

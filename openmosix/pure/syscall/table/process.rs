@@ -13,12 +13,16 @@ const RLIMIT: Param = put(size(16));
 const RUSAGE: Param = put(size(144));
 
 pub(super) const CALLS: &[Entry] = &[
-    bare(24, "sched_yield", GUEST),
+    bare(24, "sched_yield", GUEST).follows(&[]),
     call(39, "getpid", special(Special::OwnId), &[]),
-    call(56, "clone", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Registers)),
+    call(56, "clone", special(Special::Clone), &[])
+        .follows(&[1, 2, 3, 4])
+        .does(CallOp::Clone(CloneForm::Registers)),
     call(57, "fork", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Fork)),
     call(58, "vfork", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Vfork)),
-    call(435, "clone3", special(Special::Clone), &[]).does(CallOp::Clone(CloneForm::Struct)),
+    call(435, "clone3", special(Special::Clone), &[])
+        .follows(&[0])
+        .does(CallOp::Clone(CloneForm::Struct)),
     // The new program begins at home, and goes on to where the old one was.
     home(59, "execve", &[PATH, STRINGS, STRINGS]).does(Exec),
     home(322, "execveat", &[V, PATH, STRINGS, STRINGS, V]).does(Exec),
@@ -113,7 +117,7 @@ pub(super) const CALLS: &[Entry] = &[
     opaque(205, "set_thread_area"),
     opaque(211, "get_thread_area"),
     command(157, "prctl", depends(Choice::Prctl), &PRCTL),
-    bare(158, "arch_prctl", depends(Choice::ArchPrctl)),
+    bare(158, "arch_prctl", depends(Choice::ArchPrctl)).follows(&[1]),
     call(186, "gettid", special(Special::OwnId), &[]).does(ThreadId),
     // A call that waits does so at home.
     bare(202, "futex", depends(Choice::Futex)).does(Futex),
@@ -122,7 +126,7 @@ pub(super) const CALLS: &[Entry] = &[
     bare(455, "futex_wait", HOME).does(Futex2 { waits: true }),
     // The owner of the memory is named in memory.
     bare(456, "futex_requeue", HOME).does(Futex2 { waits: false }),
-    call(218, "set_tid_address", special(Special::SetTidAddress), &[]),
+    call(218, "set_tid_address", special(Special::SetTidAddress), &[]).follows(&[0]),
     call(219, "restart_syscall", special(Special::Restart), &[]),
     home(251, "ioprio_set", &[]),
     home(252, "ioprio_get", &[]),
@@ -130,15 +134,19 @@ pub(super) const CALLS: &[Entry] = &[
     bare(272, "unshare", HOME_FIRST),
     bare(308, "setns", HOME_FIRST),
     // Others may ask home for it.
-    call(273, "set_robust_list", BOTH, &[]).does(RobustList),
+    call(273, "set_robust_list", BOTH, &[])
+        .follows(&[0])
+        .does(RobustList),
     bare(274, "get_robust_list", depends(Choice::RobustList)),
     home(309, "getcpu", &[put(size(4)), put(size(4)), V]),
     home(312, "kcmp", &[]),
     // A filter must also see what the guest does by itself.
     bare(317, "seccomp", HOME_FIRST),
-    bare(318, "getrandom", GUEST).does(CallOp::Random),
-    bare(334, "rseq", depends(Choice::Rseq)),
-    bare(471, "rseq_slice_yield", GUEST),
+    bare(318, "getrandom", GUEST)
+        .follows(&[0])
+        .does(CallOp::Random),
+    bare(334, "rseq", depends(Choice::Rseq)).follows(&[0]),
+    bare(471, "rseq_slice_yield", GUEST).follows(&[]),
     // Called by trampolines that a tracer of home's put into the program.
     bare(335, "uretprobe", HOME_FIRST),
     bare(336, "uprobe", HOME_FIRST),

@@ -27,7 +27,7 @@ pub(super) const CALLS: &[Entry] = &[
         special(Special::SigProcMask),
         &[V, get(long(3)), put(long(3)), V],
     ),
-    bare(15, "rt_sigreturn", special(Special::SigReturn)),
+    bare(15, "rt_sigreturn", special(Special::SigReturn)).follows(&[]),
     home(34, "pause", &[]),
     home(62, "kill", &[]),
     home(127, "rt_sigpending", &[put(long(1)), V]),
@@ -40,7 +40,7 @@ pub(super) const CALLS: &[Entry] = &[
     home(129, "rt_sigqueueinfo", &[V, V, SIGINFO_IN]),
     home(130, "rt_sigsuspend", &[get(long(1)), V]),
     // The frames are built on the guest's node, which therefore owns the stack for them.
-    bare(131, "sigaltstack", GUEST),
+    bare(131, "sigaltstack", GUEST).follows(&[0, 1]),
     home(200, "tkill", &[]),
     home(234, "tgkill", &[]),
     home(282, "signalfd", &[V, get(long(2)), V]),

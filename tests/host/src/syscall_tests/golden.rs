@@ -99,6 +99,7 @@ fn golden_columns() {
             words.extend((!args.is_empty()).then(|| format!("{name} {args:?}")));
         }
         words.extend(entry.sets.map(|it| format!("sets {it:?}")));
+        words.extend(entry.follows.map(|it| format!("follows {:#b}", it.0)));
         words.extend(entry.is_queued.then(|| "queued".into()));
         words.extend(entry.replayed_for.map(|it| format!("replayed for {it:?}")));
         (!words.is_empty()).then(|| format!("{} {}: {}", entry.nr, entry.name, words.join("; ")))

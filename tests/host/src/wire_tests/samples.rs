@@ -354,17 +354,6 @@ fn recall(kind: Kind) -> Vec<u8> {
             action: 1,
             allowed: [2, 3, 4, 5, 6, 7, 8, 9],
         }),
-        Kind::Access => encode(&Access {
-            addr: 1,
-            robust_futex: 2,
-            len: 3,
-            update: Some(Update::compare_swap(4 << 64 | 5, 6 << 64 | 8)),
-            data: b"text",
-        }),
-        Kind::Accessed => encode(&Accessed {
-            flags: AccessFlag::Pause.into(),
-            data: b"text",
-        }),
         Kind::Declined => encode(&Declined {}),
         Kind::Writes => encode(&Writes {
             fd: 1,
@@ -402,13 +391,25 @@ fn recall(kind: Kind) -> Vec<u8> {
             error: 12,
             address: 13,
         }),
-        _ => bypass_and_sleep(kind),
+        _ => bypass_access_and_sleep(kind),
     }
 }
 
-/// The samples of a direct transfer, and of the sleep of a home node.
-fn bypass_and_sleep(kind: Kind) -> Vec<u8> {
+/// The samples of a direct transfer, of an access, and of the sleep of a home node.
+fn bypass_access_and_sleep(kind: Kind) -> Vec<u8> {
     match kind {
+        Kind::Access => encode(&Access {
+            addr: 1,
+            robust_futex: 2,
+            len: 3,
+            update: Some(Update::compare_swap(4 << 64 | 5, 6 << 64 | 8)),
+            data: b"text",
+        }),
+        Kind::Accessed => encode(&Accessed {
+            flags: AccessFlag::Pause.into(),
+            failed_at: 1,
+            data: b"text",
+        }),
         Kind::Lend => encode(&bypass::Lend {
             ticket: [1; 16],
             target: 3,
