@@ -177,7 +177,7 @@ impl WorkItem for Peer {
             // A new link takes the place of an old one.
             _ => Peer::call(&peer),
         }
-        workqueue::run_after(peer, BEAT_MS);
+        workqueue::run_after_on(&workqueue::CONTROL, peer, BEAT_MS);
     }
 }
 
@@ -250,7 +250,7 @@ impl Peer {
 
     /// Begins to keep the link.
     pub(super) fn begin(peer: Arc<Self>) {
-        workqueue::run_after(peer, 0);
+        workqueue::run_after_on(&workqueue::CONTROL, peer, 0);
     }
 
     /// Keeps the link no more: others say that the node has left, or is elsewhere. If that is true, its connections end by
@@ -315,7 +315,7 @@ impl Peer {
         sleep::tell(peer);
         // Not before: an answer has the address of this node, which may have been learned just now.
         let stream = Stream::new(connection.clone(), 0);
-        match Receiver::new(stream, peer.clone(), &workqueue::LINKS) {
+        match Receiver::new(stream, peer.clone(), &workqueue::CONTROL) {
             Ok(receiver) => receiver.begin(),
             Err(_) => peer.lost_if(&connection, "not enough memory"),
         }

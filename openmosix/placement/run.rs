@@ -77,7 +77,7 @@ impl Loop {
 
     /// Runs the loop, unless it runs already.
     pub(super) fn run(this: Arc<Self>) {
-        workqueue::run_after::<_, SAMPLE>(this, 0);
+        workqueue::run_after_on::<_, SAMPLE>(&workqueue::CONTROL, this, 0);
     }
 }
 
@@ -98,7 +98,7 @@ impl WorkItem<SAMPLE> for Loop {
             // If the last period is not over, this one is left out.
             workqueue::run::<_, DECIDE>(this.clone());
         }
-        workqueue::run_after::<_, SAMPLE>(this, SAMPLE_MS);
+        workqueue::run_after_on::<_, SAMPLE>(&workqueue::CONTROL, this, SAMPLE_MS);
     }
 }
 

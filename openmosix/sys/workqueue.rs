@@ -26,6 +26,9 @@ use kernel::{
 pub(crate) type WorkQueue = SetOnce<&'static Queue>;
 
 static QUEUE: WorkQueue = SetOnce::new();
+/// For gossip and the control connections. It has the priority of a boosted migration, which would
+/// otherwise keep a node with few CPUs silent until its peers take it for down.
+pub(crate) static CONTROL: WorkQueue = SetOnce::new();
 /// For the links to other nodes, which may be slow to take an answer.
 pub(crate) static LINKS: WorkQueue = SetOnce::new();
 /// For the page streams of guests, whose pages may have to be read from a disk, or wait for memory.
@@ -43,6 +46,8 @@ const RECLAIMS: u32 = bindings::wq_flags_WQ_MEM_RECLAIM;
 /// Makes the queues. They exist for ever.
 pub(crate) fn start() -> Result {
     QUEUE.populate(make(c"openmosix", RECLAIMS)?);
+    let is_urgent = bindings::wq_flags_WQ_HIGHPRI;
+    CONTROL.populate(make(c"openmosix_control", RECLAIMS | is_urgent)?);
     LINKS.populate(make(c"openmosix_links", RECLAIMS)?);
     STREAMS.populate(make(c"openmosix_streams", RECLAIMS)?);
     FILES.populate(make(c"openmosix_files", 0)?);
