@@ -290,7 +290,7 @@ fn check_size(attempt: &mut Attempt<'_>, manifest: &Manifest) -> Result<()> {
         }
         // The text has no sizes, so that `mosrun -A` prints it once.
         Err(_) => attempt.observer.note(
-            "the nodes that are up lack the memory for a restart; mosrestore -I shows the sizes",
+            "a restart would lack memory at home or on the other nodes; mosrestore -I shows why",
         ),
         Ok(()) => {}
     }

@@ -85,7 +85,7 @@ impl fmt::Display for Oversized {
         write!(
             f,
             ", wait for the process to finish, or save and end it with 'migrate {pid} chkexit' on \
-             node {home}"
+             node {home} (for a job of several processes, name the first)"
         )
     }
 }
@@ -200,7 +200,7 @@ mod tests {
         let line = format!(
             "process 1299 (x?z) of node 2 uses {} and fits on no other node; make room on one, \
              wait for the process to finish, or save and end it with 'migrate 1299 chkexit' on \
-             node 2",
+             node 2 (for a job of several processes, name the first)",
             size::format(256 * page_size())
         );
         let [found] = &watch.newly_stranded()[..] else { panic!("{:?}", watch.all()) };
@@ -237,7 +237,7 @@ mod tests {
         let system = System::at(tree.root());
         let line = "\n  process 42 (xz) of node 1 uses 600.0 MiB on node 2 and does not fit at \
             home; free memory here, wait for the process to finish, or save and end it with \
-            'migrate 42 chkexit' on node 1";
+            'migrate 42 chkexit' on node 1 (for a job of several processes, name the first)";
         let error = system.leave(Leave::Bring, None, |_| ()).unwrap_err().to_string();
         assert_eq!(error, format!("1 process is still away{line}"));
         assert!(system.drain(None, || false, |_| ()).unwrap_err().to_string().ends_with(line));
