@@ -24,7 +24,7 @@
 
 #define PAGE 4096UL
 #define SIZE (2 * PAGE)
-#define ROUNDS 100
+#define ROUNDS 50
 #define ARITHMETIC_FLAGS 0x8d5
 
 struct shared {

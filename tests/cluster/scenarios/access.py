@@ -28,8 +28,10 @@ def parts(names, cluster):
     expect("output", "probe-access: right\n", run_large(cluster, [probe("access")], *names), HOME)
 
 
-add("access/synchronization", "Counters, mutexes, semaphores and signals keep their meaning in memory at home",
-    partial(parts, ["robust", "counters", "mixed", "signals", "faults", "refusal"]), unequal=True, debug=True)
+add("access/failures", "Faults, refused mappings and the death of a mutex's owner have their usual outcomes",
+    partial(parts, ["robust", "mixed", "faults", "refusal"]), unequal=True, debug=True)
+add("access/updates", "Threads, processes on two nodes and signals lose no update of memory at home",
+    partial(parts, ["counters", "signals"]), unequal=True, slow=True)
 add("access/instructions", "Instructions have the same effect on memory at home as on private memory",
     partial(parts, ["instructions"]), unequal=True, slow=True, debug=True)
 add("access/stops", "Job control stops a process whose threads wait for each other's changes of the layout",
