@@ -45,10 +45,10 @@ fn read(mut addr: u64, mut to: &mut [u8]) -> Result<(), BadAddress> {
     if to.len() > MAX_OPERAND {
         return User.read(addr, to);
     }
-    while let Some(piece @ [_, ..]) = to.split_off_mut(..piece_len(addr, to.len())) {
+    while let Some((piece @ [_, ..], rest)) = to.split_at_mut_checked(piece_len(addr, to.len())) {
         let value = access::load(addr, piece.len())?.to_le_bytes();
         piece.iter_mut().zip(value).for_each(|(to, it)| *to = it);
-        addr += piece.len() as u64;
+        (addr, to) = (addr + piece.len() as u64, rest);
     }
     Ok(())
 }
@@ -58,10 +58,10 @@ fn write(mut addr: u64, mut from: &[u8]) -> Result<(), BadAddress> {
     if from.len() > MAX_OPERAND {
         return User.write(addr, from);
     }
-    while let Some(piece @ [_, ..]) = from.split_off(..piece_len(addr, from.len())) {
+    while let Some((piece @ [_, ..], rest)) = from.split_at_checked(piece_len(addr, from.len())) {
         let value = piece.iter().rfold(0, |sum, it| sum << 8 | u128::from(*it));
         access::store(addr, piece.len(), value)?;
-        addr += piece.len() as u64;
+        (addr, from) = (addr + piece.len() as u64, rest);
     }
     Ok(())
 }

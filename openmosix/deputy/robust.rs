@@ -33,7 +33,7 @@ const OWNER: u128 = OWNER_DIED - 1;
 
 /// Returns the owner of a futex in home-resident memory, which is 0 if it is unlocked.
 fn owner_of(mm: &AddressSpace, addr: u64) -> Option<u32> {
-    let is_valid = addr.is_multiple_of(WORD as u64) && mm.range_has(addr, 1, HOME_RESIDENT);
+    let is_valid = addr % WORD as u64 == 0 && mm.range_has(addr, 1, HOME_RESIDENT);
     let word = is_valid.then(|| access::load(addr, WORD))?.ok()?;
     Some((word & OWNER) as u32)
 }

@@ -194,7 +194,7 @@ impl GuestThread {
 
     fn try_access(&self, fault: &UserFault, regs: &mut Regs<'_>) -> Result<(), Obstacle> {
         let instruction = access::next_instruction().ok_or(Obstacle::Unsupported)?;
-        let is_first = !fault.addr.is_multiple_of(PAGE as u64) || is_at_home(fault.addr - 1)?;
+        let is_first = fault.addr % PAGE as u64 != 0 || is_at_home(fault.addr - 1)?;
         match plan::plan(&instruction, &regs.user(), fault, is_first) {
             Some(AccessPlan::Run(operand)) if is_at_home(operand.addr)? => {
                 self.run(&instruction, operand, regs)
@@ -223,7 +223,7 @@ impl GuestThread {
             operand,
             before: regs.user(),
             len: instruction.bytes().len() as u64,
-            copies: [[0; _], [u8::MAX; _]],
+            copies: [[0; MAX_OPERAND], [u8::MAX; MAX_OPERAND]],
             readable: MAX_OPERAND,
             beyond: Obstacle::Unsupported,
         };

@@ -257,7 +257,7 @@ impl GuestThread {
             unmap(addr, len)?;
             return Ok(CallOutcome::HomeFirst);
         }
-        if 1u32.unbounded_shl(kind) == HOME_RESIDENT {
+        if 1u32.checked_shl(kind) == Some(HOME_RESIDENT) {
             self.guest.has_home_shmem.store(true, Relaxed);
         }
         if flags & (map::POPULATE | map::NONBLOCK) == map::POPULATE {

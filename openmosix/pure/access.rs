@@ -79,7 +79,7 @@ pub struct UserFault {
 ///
 /// A value that x86 reads or writes atomically is never split, and no access crosses a cache line.
 pub fn piece_len(addr: u64, len: usize) -> usize {
-    if addr.is_multiple_of(16) && len >= 16 {
+    if addr % 16 == 0 && len >= 16 {
         return 16;
     }
     let in_line = MAX_OPERAND - addr as usize % MAX_OPERAND;

@@ -37,13 +37,16 @@ pub const SAVED_AT: usize = PAGE;
 /// The offsets of the two copies, before their alignment is applied.
 const COPIES_AT: [usize; 2] = [PAGE + 1024, PAGE + 2048];
 
+/// The length of two instructions and the end of a stub.
+const MAX_CODE: usize = 2 * MAX_LEN + 16;
+
 /// The ModRM bits of an address relative to the next instruction.
 const RELATIVE: u8 = 0x05;
 
 /// The content of a stub.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stub {
-    code: [u8; 2 * MAX_LEN + 16],
+    code: [u8; MAX_CODE],
     len: usize,
     /// The offsets of the operand's copies from the start of the stub.
     pub copies: [usize; 2],
@@ -58,7 +61,7 @@ impl Stub {
             copies[0] = 2 * PAGE - readable;
         }
         let mut stub = Self {
-            code: [0; _],
+            code: [0; MAX_CODE],
             len: 0,
             copies,
         };

@@ -21,7 +21,7 @@ fn whole([low, high]: [u64; 2]) -> u128 {
 pub fn is_atomic(addr: u64, len: usize) -> bool {
     match len {
         1 | 2 | 4 | 8 => addr as usize % MAX_OPERAND + len <= MAX_OPERAND,
-        16 => addr.is_multiple_of(16),
+        16 => addr % 16 == 0,
         _ => false,
     }
 }
@@ -47,7 +47,7 @@ impl Update {
 
     /// Returns the value of `len` bytes that follows `old`.
     pub fn apply(&self, old: u128, len: usize) -> u128 {
-        let mask = u128::MAX.unbounded_shr(8 * 16usize.saturating_sub(len) as u32);
+        let mask = u128::MAX >> (8 * (16 - len.clamp(1, 16)));
         let operand = whole(self.operand);
         mask & match self.op {
             UpdateOp::Add => old.wrapping_add(operand),

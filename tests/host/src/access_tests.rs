@@ -3,6 +3,13 @@
 //! The instructions whose operand is at home. `access/instructions` runs many more on a cluster,
 //! whose emulator lacks AVX-512.
 
+#![allow(
+    clippy::indexing_slicing,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "a test fails by panicking"
+)]
+
 use crate::{
     access::{
         UserFault, UserRegisters,
