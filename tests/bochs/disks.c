@@ -37,6 +37,7 @@ void read_page(uint64_t address, unsigned int len, void *to)
 	asm("_ZN8BX_MEM_C19dmaReadPhysicalPageEmjPh");
 void write_page(uint64_t address, unsigned int len, void *from)
 	asm("_ZN8BX_MEM_C20dmaWritePhysicalPageEmjPh");
+void flush_code_caches(void) asm("_Z12flushICachesv");
 void pluginRegisterDeviceDevmodel(void *plugin, uint16_t type, void *device, const char *name);
 
 enum { PLUGIN_INIT = 1, PLUGIN_PROBE = 2, PLUGTYPE_OPTIONAL = 4, ANY_LENGTH = 1 | 2 | 4 };
@@ -113,6 +114,9 @@ static void serve(struct disk *disk)
 	struct { uint16_t flags, idx, ring[QUEUE]; } available;
 	struct vring_desc table[QUEUE];
 
+	/* Bochs can miss a patch of the kernel's code, and would then jump into freed init text. */
+	if (!disk->served)
+		flush_code_caches();
 	dma(read_page, common->queue_avail_lo, &available, sizeof(available));
 	dma(read_page, common->queue_desc_lo, table, sizeof(table));
 	for (; disk->served != available.idx; disk->served++) {
