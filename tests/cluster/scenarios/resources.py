@@ -26,8 +26,7 @@ WHOLE_SERVER = ("mosrun", "--cpus", "4", "--mem", "1G")
 GIB = 1 << 30
 COUNTS = program_text("resources/counts.sh")
 POOL_SIZE = program_text("resources/pool_size.py")
-# Each block takes much longer to compress than to read, so xz starts all its workers.
-XZ = "xz -T0 --lzma2=preset=6,dict=128KiB --block-size=128KiB"
+XZ = "xz -vv -T0 --lzma2=preset=6,dict=128KiB --block-size=128KiB"
 
 
 @scenario("resources/counts", unequal=True, debug=True)
@@ -43,15 +42,22 @@ def counts(cluster):
 def xz(cluster):
     """xz -T0 from a home with one processor runs on all processors of the server."""
     server = cluster[SERVER]
+
+    def may_use_all(pid):
+        main, *workers = affinities(server, pid)
+        return main == SERVER_CPUS and workers and all(it == SERVER_CPUS for it in workers)
+
     with workspace(cluster[HOME]) as work:
         work.run("head -c 1M /usr/bin/bash >input")
         # The open pipe keeps the workers alive until they have been seen.
-        with work.start(f"set -o pipefail; {{ cat input; {GATE}; }} | {' '.join(WHOLE_SERVER)} {XZ} >out.xz") as job:
+        command = f"{{ cat input; {GATE}; }} | {' '.join(WHOLE_SERVER)} {XZ} >out.xz 2>log"
+        with work.start(f"set -o pipefail; {command}") as job:
             pid = work.find("xz")
             # xz starts at home, and is a guest by the time it has compressed a block.
             work.until("out.xz", r"[\s\S]{1000}")
-            until(lambda: f"the affinities were {affinities(server, pid)}",
-                  lambda: affinities(server, pid) == [SERVER_CPUS] * (1 + len(SERVER_CPUS)))
+            work.until("log", f"Using up to {len(SERVER_CPUS)} threads")
+            # It starts a further worker only if all others are busy, so their number varies.
+            until(lambda: f"the affinities were {affinities(server, pid)}", lambda: may_use_all(pid))
             work.run("touch go")
             succeeds(job)
         work.run("xz -dc out.xz | cmp - input")
