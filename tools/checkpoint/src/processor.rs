@@ -25,6 +25,10 @@ const HEADER_OFFSET: usize = 512;
 /// The components of an `FXSAVE` area, which a node without `XSAVE` uses, and which has no header.
 const LEGACY_COMPONENTS: u64 = 3;
 
+/// The size of AMX's registers. Only with them does the largest signal frame exceed it.
+const TILE_BYTES: u64 = 8192;
+const AT_MINSIGSTKSZ: u64 = 51;
+
 fn extensions(flags: &str) -> BTreeSet<String> {
     let is_extension = |flag: &&str| {
         EXTENSIONS.split(' ').any(|it| it == *flag)
@@ -56,6 +60,16 @@ impl Processor {
         present.extend(features.iter().filter(matters).map(|it| it.to_string()));
         let absent = WITH_REGISTERS.into_iter().filter(|it| !present.contains(*it));
         Self { absent: absent.map(String::from).collect(), present: present.into_iter().collect() }
+    }
+
+    /// Adds AMX if one of the job's auxiliary vectors shows it. Older checkpoints do not list it.
+    pub(crate) fn completed<'a>(&self, vectors: impl IntoIterator<Item = &'a Bytes>) -> Self {
+        let mut entries = vectors.into_iter().flat_map(|it| it.0.as_chunks::<16>().0);
+        let has_tiles =
+            entries.any(|it| word_at(it, 0) == AT_MINSIGSTKSZ && word_at(it, 1) > TILE_BYTES);
+        let present = self.present.iter().cloned().chain(has_tiles.then(|| "amx_tile".into()));
+        let present = present.collect::<BTreeSet<_>>().into_iter().collect();
+        Self { present, absent: self.absent.clone() }
     }
 
     /// Fails unless a job from this processor can continue on `other`.
@@ -138,6 +152,17 @@ mod tests {
     fn missing_features_and_further_registers_are_named() {
         assert!(check("sse2 avx avx2 bmi2", "sse2 avx").unwrap_err().contains("lacks avx2, bmi2;"));
         assert!(check("avx", "avx avx512f").unwrap_err().contains("(avx512f)"));
+    }
+
+    #[test]
+    fn the_size_of_signal_frames_reveals_amx() {
+        let here = Processor::with("avx avx512f");
+        let saved = |size: u64| {
+            let vector = [6, 4096, AT_MINSIGSTKSZ, size, 0, 0].map(u64::to_le_bytes).concat();
+            here.completed([&Bytes(vector)])
+        };
+        saved(3632).check(&here).unwrap();
+        assert!(saved(11952).check(&here).unwrap_err().to_string().contains("lacks amx_tile;"));
     }
 
     #[test]

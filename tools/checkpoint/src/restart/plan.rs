@@ -128,7 +128,8 @@ fn make_for(
         let findings = Findings { plan, is_redone, ..Findings::default() };
         let mut planner =
             Planner { manifest, checkpoint: Some(checkpoint), options, review, holders, findings };
-        if let Err(error) = manifest.processor.check(&Processor::current()?) {
+        let vectors = manifest.processes.iter().map(|process| &process.layout.auxv);
+        if let Err(error) = manifest.processor.completed(vectors).check(&Processor::current()?) {
             planner.add(error, None);
         }
         planner.check_vdso(checkpoint)?;
