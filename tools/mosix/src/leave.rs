@@ -14,8 +14,8 @@ use serde::Serialize;
 use crate::error::{Error, Result};
 use crate::owner::Switches;
 use crate::system::{System, write_once};
-pub use stranded::Stranded;
 use stranded::Watch;
+pub use stranded::{GuestMobility, Stranded};
 
 /// The kernel's word for a wait that somebody else has ended.
 const ECANCELED: i32 = 125;

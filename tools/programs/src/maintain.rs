@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-only
-//! `openmosix maintain`: keeps the kernel's users and addresses current and the node awake, and
+//! `openmosix maintain`: keeps the kernel's users and addresses current and the node running, and
 //! applies the settings `guests` and `offload`.
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mosix::inhibitor::Inhibitor;
 use mosix::leave::Left;
@@ -22,9 +22,6 @@ const WATCH: Duration = Duration::from_millis(500);
 /// The interval at which host names are looked up.
 const LOOKUP: Duration = Duration::from_secs(15);
 
-/// The minimum time between two attempts to take the sleep inhibitor.
-const RETRY: Duration = Duration::from_secs(60);
-
 /// Runs until the process is terminated.
 pub fn run(system: &System) -> Result<()> {
     system.require_root()?;
@@ -42,16 +39,16 @@ pub fn run(system: &System) -> Result<()> {
             repeat(WATCH, || doorkeeper.check(system));
         });
         scope.spawn(|| repeat(TICK, || system.follow_power()));
-        let (mut inhibitor, mut due) = (None, Instant::now());
+        let mut sleep =
+            Inhibitor::new("sleep", "Processes have migrated; run 'openmosix drain' first");
+        let mut shutdown = Inhibitor::new(
+            "shutdown",
+            "Guests that cannot leave would be killed; see 'openmosix drain'",
+        );
         repeat(TICK, || {
             // Processes that are away survive a sleep, but stall at their next forwarded call.
-            if system.left()? == Left::default() {
-                (inhibitor, due) = (None, Instant::now());
-            } else if !inhibitor.as_mut().is_some_and(Inhibitor::is_held) && Instant::now() >= due {
-                due = Instant::now() + RETRY;
-                inhibitor = Inhibitor::take(system)?;
-            }
-            Ok(())
+            sleep.set(system, system.left()? != Left::default())?;
+            shutdown.set(system, system.guest_mobility()?.has_stranded)
         })
     })
 }

@@ -6,7 +6,7 @@ use std::fmt::{self, Write};
 use std::time::{Duration, Instant};
 
 use super::Leave;
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::place::Place;
 use crate::size;
 use crate::system::System;
@@ -90,7 +90,42 @@ impl fmt::Display for Oversized {
     }
 }
 
+/// The prospects of the guests if this node shuts down.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GuestMobility {
+    /// The memory in bytes of the guests that can leave.
+    pub movable: u64,
+    /// Another guest has a sleeping home, or fits on no other node.
+    pub has_stranded: bool,
+}
+
 impl System {
+    /// Returns which guests can leave, judging by the gossip unless an eviction has failed already.
+    pub fn guest_mobility(&self) -> Result<GuestMobility> {
+        let (guests, mut mobility) = (self.guests()?, GuestMobility::default());
+        if guests.is_empty() {
+            return Ok(mobility);
+        }
+        let me = self.me()?;
+        let others = self.nodes()?.into_iter().filter(|node| node.up && Some(node.id) != me);
+        let room = others.filter_map(|node| node.mem).max().unwrap_or(0);
+        for guest in guests {
+            let size = guest.stats.resident;
+            if size > room || self.is_asleep(guest.home) || self.fits_nowhere(guest.pid) {
+                mobility.has_stranded = true;
+            } else {
+                mobility.movable += size;
+            }
+        }
+        Ok(mobility)
+    }
+
+    /// Returns whether the eviction of a guest has found no node.
+    fn fits_nowhere(&self, pid: u32) -> bool {
+        let eviction = self.read_hpc(format!("remote/{pid}/eviction"));
+        eviction.is_ok_and(|text| text.ends_with(" nowhere"))
+    }
+
     /// Returns the processes that hold up `leave`. Processes that cannot be read, for example
     /// because they have just ended, are omitted.
     pub(super) fn stranded(&self, leave: Leave) -> Vec<Stranded> {
@@ -114,10 +149,7 @@ impl System {
             label: self.names().node(home),
             guests,
         });
-        guests.retain(|guest| {
-            let eviction = self.read_hpc(format!("remote/{}/eviction", guest.pid));
-            eviction.is_ok_and(|text| text.ends_with(" nowhere"))
-        });
+        guests.retain(|guest| self.fits_nowhere(guest.pid));
         let oversized = guests.into_iter().map(|guest| Oversized {
             home: guest.home,
             pid: guest.home_pid,
@@ -224,6 +256,24 @@ mod tests {
         let error = system.leave(Leave::Expel, None, |_| ()).unwrap_err().to_string();
         assert_eq!(error, format!("1 guest is still here{line}"));
         assert!(system.drain(None, || false, |_| ()).unwrap_err().to_string().ends_with(line));
+    }
+
+    #[test]
+    fn guests_are_stranded_by_size_by_sleep_and_by_a_failed_eviction() {
+        let size = 256 * page_size();
+        let mobility = |file: &str, content: &str| {
+            let tree = Tree::cluster();
+            tree.guest(98, 2, "1298 xz");
+            tree.write(&format!("proc/hpc/{file}"), content);
+            System::at(tree.root()).guest_mobility().unwrap()
+        };
+        let stranded = GuestMobility { movable: 0, has_stranded: true };
+        let movable = GuestMobility { movable: size, has_stranded: false };
+        assert_eq!(mobility("nodes/2/mem", &format!("{size}\n")), movable);
+        // Node 3 has room, but is down.
+        assert_eq!(mobility("nodes/2/mem", &format!("{}\n", size - 1)), stranded);
+        assert_eq!(mobility("nodes/2/asleep", "1\n"), stranded);
+        assert_eq!(mobility("remote/98/eviction", "expel nowhere\n"), stranded);
     }
 
     #[test]

@@ -317,3 +317,18 @@ fn maintain_follows_users_and_inhibits_sleep() {
     tree.wait_for("lock", "released\n");
     tree.wait_for("proc/hpc/admin/users", "1001 eve\n");
 }
+
+#[test]
+fn maintain_inhibits_a_shutdown_while_a_guest_cannot_leave() {
+    let tree = Tree::cluster();
+    let lock = tree.root().join("lock").display().to_string();
+    let script = format!("#!/bin/sh\necho $1 $2 >{lock}\ncat\necho released >{lock}\n");
+    tree.write_mode("usr/bin/systemd-inhibit", &script, 0o755);
+    tree.write("run/systemd/system/here", "");
+    tree.guest(98, 2, "1298 xz");
+    tree.write("proc/hpc/nodes/2/asleep", "1\n");
+    let _daemon = tree.start(env!("CARGO_BIN_EXE_openmosix"), &["maintain"]);
+    tree.wait_for("lock", "--what=shutdown --mode=block\n");
+    tree.write("proc/hpc/nodes/2/asleep", "0\n");
+    tree.wait_for("lock", "released\n");
+}
