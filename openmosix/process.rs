@@ -27,6 +27,7 @@ pub(crate) mod stay;
 pub(crate) mod subscription;
 pub(crate) mod target;
 pub(crate) mod thread;
+mod unmet;
 mod vfork;
 
 use crate::{
@@ -74,6 +75,7 @@ pub(crate) use queue::{
 };
 use record::Record;
 use stay::Stay;
+use unmet::UnmetNeeds;
 use vfork::Vfork;
 
 #[derive(Default)]
@@ -91,6 +93,7 @@ struct Inner {
     epoch: u32,
     placing: Placing,
     needs: IsaNeeds,
+    unmet: UnmetNeeds,
     /// The largest mapping that a node on which the program has run would allow.
     commit_limit: u64,
 }

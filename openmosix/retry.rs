@@ -21,9 +21,6 @@ use kernel::prelude::*;
 /// Milliseconds between two attempts while memory is short.
 const AGAIN_MS: u32 = 10;
 
-/// Milliseconds for which an operation that no peer times out is retried while memory is short.
-const SHORTAGE_MS: u32 = 20_000;
-
 /// Repeats `attempt` every `period_ms` while it fails with an error that `is_transient`. Returns
 /// its last result after the deadline, and `EINTR` if the task is killed between two attempts.
 pub(crate) fn on_error<T>(
@@ -38,9 +35,9 @@ pub(crate) fn on_error<T>(
     })
 }
 
-/// Like [`on_enomem`], for [`SHORTAGE_MS`].
+/// Like [`on_enomem`] without a deadline, for an operation that no peer times out.
 pub(crate) fn during_shortage<T>(attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    on_enomem(Deadline::ms(SHORTAGE_MS), attempt)
+    on_enomem(Deadline::NEVER, attempt)
 }
 
 /// Tries until it is not memory that lacks. A failed try must have changed nothing that the next one would miss.

@@ -461,7 +461,13 @@ static bool check_vma(struct openmosix_watch *watch, struct vm_area_struct *vma,
 			watch->open = true;
 		out->stay |= openmosix_vma_stay(vma) | openmosix_shares(vma);
 	}
-	return out->ever_changed || out->stay;
+	if (out->stay) {
+		/* Until the process has returned, assume that the file changes all the time. */
+		out->changed = out->ever_changed = true;
+		scoped_guard(spinlock, &watch->lock)
+			watch->pending = true;
+	}
+	return out->ever_changed;
 }
 
 /**

@@ -220,19 +220,50 @@ static int copy_file(struct vm_area_struct *vma, unsigned long addr, void *data)
 	return 1;
 }
 
+/* Check for references other than the mappings, the page cache and the caller's @own_refs. */
+static bool is_held(struct folio *folio, int own_refs)
+{
+	return folio_ref_count(folio) != folio_expected_ref_count(folio) + own_refs;
+}
+
+/**
+ * openmosix_copy_taken - copy a page that is no longer mapped
+ * @page: the page, on which the caller has a reference
+ * @data: buffer of one page
+ *
+ * Return: true if I/O may still change the page. Otherwise the reference has been dropped.
+ */
+bool openmosix_copy_taken(struct page *page, void *data)
+{
+	bool held = is_held(page_folio(page), 1);
+
+	/* I/O drops its reference after its last store. */
+	smp_rmb();
+	memcpy(data, page_address(page), PAGE_SIZE);
+	if (!held)
+		put_page(page);
+	return held;
+}
+
 /*
- * With @unmap the page is unmapped before it is copied, so the copy has every store. The zero page
+ * With @taken the page is unmapped before it is copied, so the copy has every store. The zero page
  * is then content: KSM may have put it in place of a page that a system call has cleared.
  */
-static int __copy_own(struct vm_area_struct *vma, unsigned long addr, void *data, bool unmap)
+static int __copy_own(struct vm_area_struct *vma, unsigned long addr, void *data,
+		      struct page **taken)
 {
-	struct held_page held = { .with_zeros = unmap };
+	struct held_page held = { .with_zeros = taken };
 	int ret = walk_page_range(vma->vm_mm, addr, addr + PAGE_SIZE, &hold_ops, &held);
 
 	if (ret < 0)
 		return ret;
-	if (unmap)
+	if (taken)
 		zap_vma_range(vma, addr, PAGE_SIZE);
+	if (taken && held.page && PageAnon(held.page)) {
+		if (openmosix_copy_taken(held.page, data))
+			*taken = held.page;
+		return 1;
+	}
 	if (held.page) {
 		memcpy(data, page_address(held.page), PAGE_SIZE);
 		put_page(held.page);
@@ -246,7 +277,7 @@ static int __copy_own(struct vm_area_struct *vma, unsigned long addr, void *data
 static int copy_own(struct mm_struct *mm, struct vm_area_struct *vma, unsigned long addr,
 		    void *data)
 {
-	return __copy_own(vma, addr, data, false);
+	return __copy_own(vma, addr, data, NULL);
 }
 
 /* Swap in a private page so that the caller can copy it. Return 0 or -errno. */
@@ -287,6 +318,17 @@ static int own_page(struct mm_struct *mm, unsigned long addr, void *data,
 	}
 }
 
+/* Check whether the process has private content at @addr, or a guard page. */
+bool openmosix_has_own_page(struct mm_struct *mm, unsigned long addr)
+{
+	struct held_page held = {};
+	int ret = walk_page_range(mm, addr, addr + PAGE_SIZE, &hold_ops, &held);
+
+	if (held.page)
+		put_page(held.page);
+	return ret || held.page;
+}
+
 /**
  * openmosix_peek_page - copy a page if its content is private to the address space
  * @mm: address space
@@ -305,13 +347,14 @@ int openmosix_peek_page(struct mm_struct *mm, unsigned long addr, void *data)
  * openmosix_take_page - remove home's temporary copy of a guest's page
  * @mm: home address space
  * @addr: page-aligned address
- * @data: buffer for the final content of the page
+ * @data: buffer for the content of the page
+ * @held: set to the page, with a reference, if I/O may still change it
  *
  * Other deputies may be using the page: their next access faults.
  *
  * Return: as openmosix_peek_page().
  */
-int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data)
+int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data, struct page **held)
 {
 	struct vm_area_struct *vma;
 	int ret;
@@ -322,7 +365,7 @@ int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data)
 		vma = vma_lookup(mm, addr);
 		if (vma && !openmosix_is_special(vma)) {
 			vma_start_write(vma);
-			ret = __copy_own(vma, addr, data, true);
+			ret = __copy_own(vma, addr, data, held);
 			if (ret >= 0)
 				openmosix_drop_shmem(vma, addr, PAGE_SIZE);
 		}
@@ -474,12 +517,6 @@ int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *d
 	set_page_dirty_lock(page);
 	put_page(page);
 	return 0;
-}
-
-/* Check for references other than the mappings, the page cache and the caller's @own_refs. */
-static bool is_held(struct folio *folio, int own_refs)
-{
-	return folio_ref_count(folio) != folio_expected_ref_count(folio) + own_refs;
 }
 
 static int held_pte(pte_t *pte, unsigned long addr, unsigned long next, struct mm_walk *walk)

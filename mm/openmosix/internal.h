@@ -10,6 +10,7 @@
 #include <linux/pagemap.h>
 
 void openmosix_set_limit(unsigned int which, unsigned long was, unsigned long soft);
+bool openmosix_has_own_page(struct mm_struct *mm, unsigned long addr);
 bool openmosix_is_own(struct vm_area_struct *vma, unsigned long addr, pte_t pte);
 int openmosix_find_page(struct vm_area_struct *vma, unsigned long addr, enum fault_flag flags,
 			struct page **page);

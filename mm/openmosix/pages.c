@@ -309,6 +309,35 @@ int openmosix_put_page(struct mm_struct *mm, unsigned long addr, const void *dat
 	return ret;
 }
 
+/**
+ * openmosix_supply_page - give a guest a private copy of a file page, unless it has one
+ * @mm: address space of the guest, whose threads may be running
+ * @addr: page-aligned address
+ * @data: the content of the file
+ *
+ * Return: 0, -EFAULT without a private mapping, or -ENOMEM.
+ */
+int openmosix_supply_page(struct mm_struct *mm, unsigned long addr, const void *data)
+{
+	struct vm_area_struct *vma;
+	struct page *page;
+	int ret = -EFAULT;
+
+	if (!openmosix_new_pages(&page, 1))
+		return -ENOMEM;
+	memcpy(page_address(page), data, PAGE_SIZE);
+	mmap_write_lock(mm);
+	vma = vma_lookup(mm, addr);
+	if (vma && openmosix_accepts_anon_pages(vma)) {
+		/* No thread may copy the page between the check and its replacement. */
+		vma_start_write(vma);
+		ret = openmosix_has_own_page(mm, addr) ? 0 : put_anon(vma, addr, &page, 1);
+	}
+	mmap_write_unlock(mm);
+	put_page(page);
+	return ret;
+}
+
 /* Free the shared memory behind a range, unless the home node retains it. */
 void openmosix_drop_shmem(struct vm_area_struct *vma, unsigned long start, unsigned long len)
 {

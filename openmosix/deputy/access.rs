@@ -105,8 +105,8 @@ impl Deputy {
         self.stream.send(frame.seq(), &reply)
     }
 
-    /// Returns whether the process is to make its accesses at home.
-    fn prefers_return(&self, process: &Process) -> bool {
+    /// Returns whether the process is to return for what home could also do on its behalf.
+    pub(super) fn prefers_return(&self, process: &Process) -> bool {
         process.fits_home() && !self.pages.failed_returns.are_recent()
     }
 

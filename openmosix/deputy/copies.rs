@@ -6,9 +6,11 @@
 //! the guest, which keeps the originals. After the call, home sends back the changed bytes and
 //! drops the copies. A call that traverses much memory keeps only its most recent pages.
 //!
-//! A process with threads returns home for most such calls, but a restarted `poll()` or sleep uses
-//! copies while other threads run. The deputies of a process therefore share one list, which each
-//! of them flushes before and after its call. A call that still needs a page faults it in again.
+//! Other threads may run meanwhile, which needs [further care](shared). The deputies of a process
+//! share one list, which each of them flushes before and after a call that uses copies. A call that
+//! still needs a page faults it in again.
+
+mod shared;
 
 use super::{
     memory::FetchReply,
@@ -22,6 +24,7 @@ use crate::{
         Deadline,
         Wait, //
     },
+    process::Process,
     retry,
     sys::{
         fault::{
@@ -50,6 +53,7 @@ use kernel::{
     },
     prelude::*, //
 };
+use shared::SharedCalls;
 
 /// The maximum number of copied pages, not counting pinned ones. A flush keeps half of them,
 /// because a call may prefault 2 MiB of buffers, each on its own page, before it takes locks and
@@ -58,6 +62,8 @@ const MAX_PAGES: usize = 4096;
 
 /// The contents of a page.
 type Page = [u8; PAGE];
+
+static ZEROS: Page = [0; PAGE];
 
 fn page_at(bytes: &[u8], from: usize) -> Result<&Page> {
     let page = bytes.get(from..).and_then(|rest| rest.first_chunk());
@@ -91,27 +97,19 @@ impl CopiedRun {
         addresses(self.start, self.count)
     }
 
-    /// Appends the differences between the original page at `addr` and `new` to `to`.
-    fn compare(&self, addr: u64, new: &Page, to: &mut KVVec<u8>) -> Result {
+    /// Returns the content of the page at `addr` at the time of the copy.
+    fn original_at(&self, addr: u64) -> Result<&Page> {
         let from = addr.wrapping_sub(self.start) as usize;
-        let same = match &self.original {
-            Original::Own(frame) => {
-                let pages: Pages<'_> = frame.read()?;
-                let old = page_at(pages.content(), from)?;
-                return Ok(changes::compare(addr, old, new, &mut Growing(to))?);
-            }
-            Original::File(bytes) => page_at(bytes, from)? == new,
-            Original::Zeros => new.iter().all(|byte| *byte == 0),
-        };
-        // The guest does not have this page, so send all of it.
-        if !same {
-            changes::put(addr, new, &mut Growing(to))?;
+        match &self.original {
+            Original::Own(frame) => page_at(frame.read::<Pages<'_>>()?.content(), from),
+            Original::File(bytes) => page_at(bytes, from),
+            Original::Zeros => Ok(&ZEROS),
         }
-        Ok(())
     }
 }
 
 /// The copies of the guest's memory that a call uses.
+#[derive(Default)]
 pub(super) struct PageCopies {
     /// The runs, oldest first.
     list: KVec<CopiedRun>,
@@ -122,33 +120,25 @@ pub(super) struct PageCopies {
     run: usize,
     /// A page that could not be fetched.
     missing: Option<u64>,
+    calls: SharedCalls,
 }
 
 impl PageCopies {
-    /// Creates an empty list.
-    pub(super) const fn new() -> Self {
-        Self {
-            list: KVec::new(),
-            pages: 0,
-            end: 0,
-            run: 1,
-            missing: None,
-        }
-    }
-
     /// Returns how many pages to fetch at `addr`, where the mapping has `room` pages left. The
     /// count quadruples with each sequential fault, and stops short of pages that are already
     /// present.
     fn wanted_at(&self, addr: u64, room: usize) -> usize {
-        if addr != self.end {
-            return 1;
-        }
+        let wanted = match self.calls.is_shared {
+            true => self.calls.readahead_at(addr),
+            false if addr == self.end => self.run * 4,
+            false => return 1,
+        };
         let following = self.list.iter().filter_map(|run| {
             let bytes = run.start.checked_sub(addr)?;
             Some(bytes as usize / PAGE)
         });
         let free = following.min().unwrap_or(RUN);
-        (self.run * 4).min(RUN).min(room).min(free).max(1)
+        wanted.min(RUN).min(room).min(free).max(1)
     }
 }
 
@@ -318,15 +308,32 @@ impl Deputy {
         Ok(())
     }
 
+    /// Flushes the copies before or after a call, unless another thread's call is using them. That
+    /// one would make no progress if it lost them all the time.
+    pub(super) fn flush_unused_copies(&self, process: &Process) -> Result {
+        let is_shared = !self.is_alone(process);
+        let mut copies = self.pages.copies.lock();
+        let is_in_use = copies.calls.count > 0;
+        copies.calls.is_shared = is_shared || is_in_use;
+        drop(copies);
+        match is_in_use {
+            true => Ok(()),
+            false => self.flush_copies(),
+        }
+    }
+
     /// Sends the guest the bytes that calls have changed, and removes all copies.
     #[inline(never)]
-    pub(super) fn flush_copies(&self) -> Result {
+    fn flush_copies(&self) -> Result {
         let _copying = self.pages.copying.enter(Wait::Killable, Deadline::NEVER)?;
-        let copies = core::mem::replace(&mut *self.pages.copies.lock(), PageCopies::new());
-        if copies.list.is_empty() {
+        let mut copies = self.pages.copies.lock();
+        let list = core::mem::take(&mut copies.list);
+        (copies.pages, copies.end, copies.missing) = (0, 0, None);
+        if list.is_empty() && !copies.calls.has_held_pages() {
             return Ok(());
         }
-        self.flush_runs(&copies.list)
+        drop(copies);
+        self.flush_runs(&list)
     }
 
     /// Removes these copies, and sends the guest their changes.
@@ -334,23 +341,51 @@ impl Deputy {
         let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         let mut page = retry::on_enomem(deadline, || Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?))?;
         let room: &mut Page = page.first_chunk_mut().ok_or(EINVAL)?;
+        self.flush_held(room)?;
         let mut changed = KVVec::new();
         for run in copies {
             for addr in run.addresses() {
-                if retry::on_enomem(deadline, || self.mm().take(addr, room))? == PageContent::Copied
-                {
-                    let len = changed.len();
-                    retry::on_enomem(deadline, || {
-                        changed.truncate(len);
-                        run.compare(addr, room, &mut changed)
-                    })?;
-                }
-                if changed.len() > BULK - changes::MOST {
-                    self.pages.change(&changed)?;
-                    changed.clear();
-                }
+                self.flush_page(run, addr, room, &mut changed)?;
+                self.send_if_full(&mut changed)?;
             }
         }
         self.pages.change(&changed)
+    }
+
+    /// Removes one copy, and appends its changes to `changed`. `room` is a buffer.
+    fn flush_page(
+        &self,
+        run: &CopiedRun,
+        addr: u64,
+        room: &mut Page,
+        changed: &mut KVVec<u8>,
+    ) -> Result {
+        let deadline = Deadline::ms(PEER_TIMEOUT_MS);
+        let (content, held) = retry::on_enomem(deadline, || self.mm().take(addr, room))?;
+        if content != PageContent::Copied {
+            return Ok(());
+        }
+        let old = run.original_at(addr)?;
+        let is_of_file = matches!(run.original, Original::File(_));
+        if self.pages.copies.lock().calls.is_shared || matches!(run.original, Original::Own(_)) {
+            self.add_changes(addr, (old, room), is_of_file, changed)?;
+        } else if old != room {
+            // The guest does not have this page, so send all of it.
+            let len = changed.len();
+            retry::on_enomem(deadline, || {
+                changed.truncate(len);
+                Ok(changes::put(addr, room, &mut Growing(changed))?)
+            })?;
+        }
+        held.map_or(Ok(()), |page| self.hold(addr, page, room, is_of_file))
+    }
+
+    /// Sends `changed` if the changes of another page might not fit into the same message.
+    fn send_if_full(&self, changed: &mut KVVec<u8>) -> Result {
+        if changed.len() > BULK - changes::MOST {
+            self.pages.change(changed)?;
+            changed.clear();
+        }
+        Ok(())
     }
 }

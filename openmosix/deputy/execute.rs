@@ -27,7 +27,11 @@ use crate::{
         self,
         Point, //
     },
-    link::stream::Frame,
+    limits::RETURN_RETRY_MS,
+    link::{
+        stream::Frame,
+        Deadline, //
+    },
     local::cached::clear_padding,
     process::{
         restart::RESTART,
@@ -44,7 +48,8 @@ use crate::{
         guest::Window,
         mm::Vma,
         signal,
-        uaccess::User, //
+        uaccess::User,
+        wait::poll_until, //
     },
     syscall::{
         self,
@@ -71,7 +76,8 @@ use crate::{
         journal::{
             Deferred,
             JournalEntries, //
-        }, //
+        },
+        life::HomeNeed, //
     }, //
 };
 use kernel::{
@@ -86,6 +92,10 @@ fn is_exit(nr: u32) -> bool {
     syscall::special(nr) == Some(Special::Exit)
 }
 
+fn failure(error: Error) -> (i64, CallExecution) {
+    (error.to_errno().into(), CallExecution::InPlace)
+}
+
 /// The way in which a call has got its result.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallExecution {
@@ -97,6 +107,8 @@ pub(super) enum CallExecution {
     Deferred,
     /// The call has not run. It is restarted once the guest has waited for memory.
     Postponed,
+    /// The call has not run, because the return for it has failed. It is restarted after the signals.
+    Blocked,
 }
 
 impl Deputy {
@@ -127,7 +139,7 @@ impl Deputy {
             }
         };
         let is_carried = call.flags.contains(CallFlag::Carried);
-        let (result, execution) = match self.settle(process, &call, transferred) {
+        let (result, execution) = match self.settle(process, &call, transferred)? {
             Some(settled) => settled,
             None if syscall::route(nr.into(), &args) == Route::Special(Special::SetLimit) => {
                 let run = || self.run(process, frame, nr, &args, is_carried);
@@ -160,8 +172,7 @@ impl Deputy {
         self.replay(process, call.journal)?;
         self.local.end();
         self.pages.close_left();
-        // Copies made for another thread's call may be out of date.
-        self.flush_copies()?;
+        self.flush_unused_copies(process)?;
         self.charge(call.cpu_ns);
         let (operation, exits) = (syscall::operation(call.nr), is_exit(call.nr));
         // Short programs would otherwise run entirely on credit.
@@ -230,21 +241,36 @@ impl Deputy {
         process: &Process,
         call: &Call<'_>,
         transferred: Option<i64>,
-    ) -> Option<(i64, CallExecution)> {
-        let failure = |error: Error| (error.to_errno().into(), CallExecution::InPlace);
-        // If the return for this call has failed, the call runs here, or fails if that is unsafe.
+    ) -> Result<Option<(i64, CallExecution)>> {
+        // If the return for this call has failed, the call runs here unless that is unsafe.
         let is_retry = self.dialogue(DeputyDialogue::begin_call);
         if let Some(result) = transferred {
-            Some((result, CallExecution::InPlace))
-        } else if !is_retry && self.call_needs_home(process, call) {
-            self.dialogue(DeputyDialogue::defer_call);
-            Some((RESTART_NOINTR, CallExecution::Deferred))
-        } else if is_retry && self.is_unsafe_remotely(process, call) {
-            Some(failure(ENOMEM))
-        } else {
-            let error = self.sync_for(process, call.nr, &call.args).err()?;
-            Some(failure(if error == ENOSPC { error } else { EIO }))
+            return Ok(Some((result, CallExecution::InPlace)));
         }
+        let is_unwanted = !is_retry && self.call_prefers_home(process, call);
+        if !is_unwanted && !self.is_unsafe_remotely(process, call)? {
+            let error = self.sync_for(process, call.nr, &call.args).err();
+            return Ok(error.map(|error| failure(if error == ENOSPC { error } else { EIO })));
+        }
+        if is_retry {
+            return Ok(Some(self.decline(process, call)));
+        }
+        self.dialogue(DeputyDialogue::defer_call);
+        Ok(Some((RESTART_NOINTR, CallExecution::Deferred)))
+    }
+
+    /// Ends a call that can run only at home, after a failed return.
+    #[inline(never)]
+    fn decline(&self, process: &Process, call: &Call<'_>) -> (i64, CallExecution) {
+        if syscall::is_refusable(call.nr, &call.args) {
+            process.note_unmet(HomeNeed::RefusedCall, call.nr.into());
+            return failure(ENOMEM);
+        }
+        process.note_unmet(HomeNeed::Call, call.nr.into());
+        let has_event = || signal::pending() || self.requested_recall(process).is_some();
+        // A fatal signal ends the wait too, and is handled like the others.
+        let _ = poll_until(Deadline::ms(RETURN_RETRY_MS), 20, has_event);
+        (RESTART_NOINTR, CallExecution::Blocked)
     }
 
     /// Does all that the kernel leaves to the return from a call: task work, signals and restarts.
@@ -262,9 +288,10 @@ impl Deputy {
         // negative number.
         let ended_early =
             is_restart(result) && (result != RESTART_BLOCK || signal::restarts_here());
-        let restarts = is_deferred || (ended_early && is_interrupted());
+        let is_blocked = execution == CallExecution::Blocked;
+        let restarts = is_deferred || is_blocked || (ended_early && is_interrupted());
         sys::task::after_call();
-        self.flush_copies()?;
+        self.flush_unused_copies(process)?;
         let guest = &mut self.stopped_guest(process);
         let delivery = if is_deferred || self.must_stay(nr, result) {
             EventDelivery::recall_for_call(guest)?
@@ -337,10 +364,16 @@ impl Deputy {
         // Some calls never return.
         drop(frame);
         self.window.close_for(nr, &args);
-        Ok((
-            self.native(process, nr, &args, &args),
-            CallExecution::InPlace,
-        ))
+        let run = || self.native(process, nr, &args, &args);
+        let is_restarted = syscall::special(nr) == Some(Special::Restart);
+        let result = match is_restarted || syscall::may_touch(nr.into(), &args) {
+            true => self.with_copies(|| {
+                self.announce_buffers(nr, &args);
+                run()
+            })?,
+            false => run(),
+        };
+        Ok((result, CallExecution::InPlace))
     }
 
     /// Copies the arguments of a call into the window, and allocates the reply. An allocation
@@ -354,7 +387,8 @@ impl Deputy {
         let placed = request.place(base, &mut User).map_err(|_| ENOMEM)?;
         let placed = placed.within(sys::task::fd_room());
         if let Some(done) = self.thread.done_of(nr, &args) {
-            placed.take_up(done, &User, &mut User).map_err(|_| ENOMEM)?;
+            let take_up = || placed.take_up(done, &User, &mut User);
+            self.with_copies(take_up)?.map_err(|_| ENOMEM)?;
         }
         let room = placed.reply_room().map_err(|_| EPROTO)?;
         let room = KVVec::with_capacity(room, GFP_KERNEL)?;

@@ -10,10 +10,11 @@
 //!
 //! Stores through a mapping generate no event, so the process returns home if they become possible:
 //! when a file that it maps shared is opened for writing, or when a file that it maps privately is
-//! mapped writable.
+//! mapped writable. While it cannot return, such a file counts as changing all the time.
 
 use super::Deputy;
 use crate::{
+    limits::RETURN_RETRY_MS,
     link::{
         stream::Frame,
         Deadline,
@@ -39,9 +40,6 @@ use kernel::{
 /// that changes constantly would keep the guest from using the pages that it has fetched.
 const INVALIDATE_INTERVAL_MS: u64 = 50;
 
-/// Milliseconds after which a failed recall for a mapped file is repeated.
-const RECALL_RETRY_MS: u64 = 500;
-
 impl Deputy {
     /// Returns the watch on the files that the process maps.
     pub(crate) fn files(&self) -> &Arc<FileWatch> {
@@ -56,7 +54,7 @@ impl Deputy {
         let last = self.state.lock().files;
         let passed = now_ms().saturating_sub(last.invalidated_ms);
         (self.files.has_events() && (last.is_urgent || passed >= INVALIDATE_INTERVAL_MS))
-            || (last.needs_home && passed >= RECALL_RETRY_MS && self.pages.size.fits_home())
+            || (last.needs_home && passed >= RETURN_RETRY_MS.into() && self.pages.size.fits_home())
     }
 
     /// Waits for the next frame. Returns `None` if a pause may be due. A signal or a kick interrupts

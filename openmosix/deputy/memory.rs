@@ -138,7 +138,7 @@ impl PageStream {
                 is_over: Atomic::new(false),
                 copying <- new_killable_mutex!((), "PageStream::copying"),
                 invalidating <- new_killable_mutex!((), "PageStream::invalidating"),
-                copies <- new_mutex!(PageCopies::new(), "PageStream::copies"),
+                copies <- new_mutex!(PageCopies::default(), "PageStream::copies"),
                 failed_returns: FailedReturns::new(),
                 size: GuestSize::new(),
                 stay_checked_ms: Atomic::new(0),
@@ -310,10 +310,16 @@ impl PageStream {
 
     /// Applies encoded [`Changes`] to the guest's memory.
     pub(crate) fn change(&self, changes: &[u8]) -> Result {
+        self.poke(changes, pages::PokeKind::Stores)
+    }
+
+    /// Like [`Self::change`], for changes of any `kind`.
+    pub(super) fn poke(&self, changes: &[u8], kind: pages::PokeKind) -> Result {
         if changes.is_empty() {
             return Ok(());
         }
         let poke = pages::Poke {
+            kind,
             changes: Changes::new(changes)?,
         };
         let done = self.insist(Deadline::ms(PEER_TIMEOUT_MS), &poke)?;

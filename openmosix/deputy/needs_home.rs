@@ -8,10 +8,15 @@ use crate::{
     sys::{
         self,
         mm::HOME_RESIDENT,
-        signal, //
+        signal,
+        uaccess::User, //
     },
     syscall::{
         self,
+        marshal::{
+            self,
+            Fallback, //
+        },
         pointers,
         Args,
         CallOp,
@@ -23,60 +28,97 @@ use crate::{
         CallFlag, //
     },
 };
-use kernel::bindings;
+use kernel::{
+    bindings,
+    prelude::*, //
+};
 
-/// The size of the largest writable file mapping that a guest creates if it cannot return. Every
-/// access costs a round trip, so a larger one is refused.
-const MAX_REMOTE_MAPPING: u64 = 1 << 20;
+/// The kinds of mappings whose pages at home other deputies may use or free.
+const SHARED_MEMORY: u32 =
+    sys::family::DELEGATED | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHMEM;
 
 impl Deputy {
-    /// Returns whether the process must return home for a call.
-    pub(super) fn call_needs_home(&self, process: &Process, call: &Call<'_>) -> bool {
+    /// Returns whether the process returns home for a call if it can.
+    pub(super) fn call_prefers_home(&self, process: &Process, call: &Call<'_>) -> bool {
+        let uses_copies_badly = || {
+            (needs_memory(call) && !self.is_alone(process))
+                || self.forbids_copies(process, call, 0, u64::MAX)
+        };
         inspects_pages(call.nr, &call.args)
             || maps_file_writable(call)
-            || self.is_unsafe_remotely(process, call)
+            || (uses_copies_badly() && !self.is_home_futex(call) && self.prefers_return(process))
             || (matches!(syscall::operation(call.nr), CallOp::Clone(_))
                 && !self.can_clone(&call.args))
     }
 
     /// Returns whether a call could use stale pages, or lose stores, unless the process is at home.
-    pub(super) fn is_unsafe_remotely(&self, process: &Process, call: &Call<'_>) -> bool {
+    pub(super) fn is_unsafe_remotely(&self, process: &Process, call: &Call<'_>) -> Result<bool> {
         if is_mapping_unusable(call) {
-            return true;
+            return Ok(true);
         }
         if self.is_home_futex(call) {
-            return false;
+            return Ok(false);
         }
-        // Home's pages of a delegated mapping belong to the file, and cannot serve as copies.
-        let is_delegated = |start, len| self.mm().range_has(start, len, sys::family::DELEGATED);
-        if syscall::special(call.nr) == Some(Special::Restart) {
-            // The array of `poll()`, or the remaining time of a sleep.
-            let [first, second, _, fourth, ..] = call.args;
-            if [first, second, fourth]
-                .iter()
-                .any(|addr| is_delegated(*addr, 1))
-            {
-                return true;
-            }
-        } else if self.thread.done_of(call.nr, &call.args).is_some() && is_delegated(0, u64::MAX) {
+        if self.has_forbidden_buffer(process, call)? {
+            return Ok(true);
+        }
+        if self.is_alone(process) {
+            return Ok(false);
+        }
+        Ok(match syscall::operation(call.nr) {
+            // Such an `execve()` does not walk the robust list.
+            CallOp::Exec if self.robust_futexes.are_held(self.mm()) => true,
+            // The other threads do not see the copy of a futex.
+            CallOp::Futex | CallOp::Futex2 { .. } => true,
+            _ => restarts_futex(call) || self.needs_object(call) || self.unmaps_window(call),
+        })
+    }
+
+    /// Returns whether no other task runs in the memory of the process.
+    pub(super) fn is_alone(&self, process: &Process) -> bool {
+        process.is_alone() && !self.is_vfork_child()
+    }
+
+    /// Returns whether a call must not work on [copies](super::copies) of a range. Home's pages of
+    /// a delegated mapping belong to the file.
+    fn forbids_copies(&self, process: &Process, call: &Call<'_>, start: u64, len: u64) -> bool {
+        let has = |kinds| self.mm().range_has(start, len, kinds);
+        let is_resumed = !is_restart(call) && self.thread.done_of(call.nr, &call.args).is_some();
+        if is_resumed && has(sys::family::DELEGATED) {
             return true;
         }
-        if process.is_alone() && !self.is_vfork_child() {
-            return needs_memory(call) && sys::family::is_needed(0, u64::MAX);
-        }
-        // Such an `execve()` does not walk the robust list.
-        let is_exec = syscall::operation(call.nr) == CallOp::Exec;
         needs_memory(call)
-            || self.needs_object(call)
-            || self.unmaps_window(call)
-            || (is_exec && self.robust_futexes.are_held(self.mm()))
+            && match self.is_alone(process) {
+                true => sys::family::is_needed(start, len),
+                false => has(SHARED_MEMORY),
+            }
+    }
+
+    /// Returns whether a call may need copies of a range that [forbids](Self::forbids_copies) them.
+    fn has_forbidden_buffer(&self, process: &Process, call: &Call<'_>) -> Result<bool> {
+        // The array of `poll()`, or the remaining time of a sleep.
+        let [first, second, _, fourth, ..] = call.args;
+        let is_delegated = |addr| self.mm().range_has(addr, 1, sys::family::DELEGATED);
+        if is_restart(call) && [first, second, fourth].into_iter().any(is_delegated) {
+            return Ok(true);
+        }
+        if !self.forbids_copies(process, call, 0, u64::MAX) {
+            return Ok(false);
+        }
+        let mut is_forbidden = is_restart(call);
+        let walked = self.with_copies(|| {
+            marshal::each_range(call.nr.into(), &call.args, &User, |start, len| {
+                is_forbidden |= self.forbids_copies(process, call, start, len);
+                (!is_forbidden).then_some(()).ok_or(Fallback::Fault)
+            })
+        })?;
+        // The call stops at a bad address, as the walk has.
+        Ok(is_forbidden || walked.is_err_and(|error| error != Fallback::Fault))
     }
 
     /// Returns whether a call works only on futexes in home-resident memory. It may read a timeout.
     fn is_home_futex(&self, call: &Call<'_>) -> bool {
-        let is_restart = syscall::special(call.nr) == Some(Special::Restart);
-        let is_futex = syscall::operation(call.nr) == CallOp::Futex
-            || (is_restart && signal::restarts_futex(call.args[0]));
+        let is_futex = syscall::operation(call.nr) == CallOp::Futex || restarts_futex(call);
         let is_at_home = |addr| self.mm().range_has(addr, 1, HOME_RESIDENT);
         is_futex && (pointers::futex_words(&call.args).values(&call.args)).all(is_at_home)
     }
@@ -102,6 +144,14 @@ impl Deputy {
     }
 }
 
+fn is_restart(call: &Call<'_>) -> bool {
+    syscall::special(call.nr) == Some(Special::Restart)
+}
+
+fn restarts_futex(call: &Call<'_>) -> bool {
+    is_restart(call) && signal::restarts_futex(call.args[0])
+}
+
 /// Returns whether a call creates a shared writable mapping of a file.
 fn maps_file_writable(call: &Call<'_>) -> bool {
     let [prot, flags] = [call.args[2] as u32, call.args[3] as u32];
@@ -112,22 +162,20 @@ fn maps_file_writable(call: &Call<'_>) -> bool {
 
 /// Returns whether a call creates a file mapping that a guest cannot use as home-resident memory.
 fn is_mapping_unusable(call: &Call<'_>) -> bool {
-    let [_, len, prot, flags, fd, _] = call.args;
+    let [_, _, prot, flags, fd, _] = call.args;
     let has = |flag: u32| flags as u32 & flag != 0;
     if syscall::special(call.nr) != Some(Special::Mmap) || has(bindings::MAP_ANONYMOUS) {
         return false;
     }
-    let is_too_slow = || len > MAX_REMOTE_MAPPING || !sys::access::is_regular_file(fd as u32);
-    (maps_file_writable(call) && is_too_slow())
+    (maps_file_writable(call) && !sys::access::is_regular_file(fd as u32))
         || (has(bindings::MAP_SHARED) && prot as u32 & bindings::PROT_EXEC != 0)
         || sys::access::would_alias(fd as u32, has(bindings::MAP_SHARED))
 }
 
-/// Returns whether a call accesses memory that is not part of its message. Such a call works on
-/// copies at home, which the other threads do not see.
+/// Returns whether a call accesses memory that is not part of its message, and so works on copies.
 fn needs_memory(call: &Call<'_>) -> bool {
-    if syscall::special(call.nr) == Some(Special::Restart) {
-        return signal::restarts_futex(call.args[0]);
+    if is_restart(call) {
+        return restarts_futex(call);
     }
     !call.flags.contains(CallFlag::Carried) && syscall::may_touch(u64::from(call.nr), &call.args)
 }

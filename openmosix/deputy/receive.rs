@@ -48,6 +48,7 @@ use crate::{
         bypass::Lend,
         life::{
             Fault,
+            HomeNeed,
             MemoryRequest,
             Quiesced, //
         },
@@ -85,6 +86,9 @@ pub(crate) struct QuiescedThread {
     pub(crate) restarts_at_home: bool,
     /// The time at which the thread stopped.
     pub(crate) since: Instant<Monotonic>,
+    /// See [`Quiesced`].
+    pub(crate) need: HomeNeed,
+    pub(crate) needed_for: u64,
 }
 
 /// The state with which a thread continues at home.
@@ -112,7 +116,7 @@ impl QuiescedThread {
         }
         let mut restarts_at_home = false;
         let image = ReturnedThread::receive(deputy, |frame| {
-            let is_alone = process.is_alone() && !deputy.is_vfork_child();
+            let is_alone = deputy.is_alone(process);
             restarts_at_home = image::thread::restarts_at_home(frame, is_alone)?;
             Ok(())
         })?;
@@ -128,6 +132,8 @@ impl QuiescedThread {
             vote,
             restarts_at_home,
             since,
+            need: quiesced.need,
+            needed_for: quiesced.needed_for,
         })
     }
 

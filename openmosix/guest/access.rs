@@ -6,6 +6,7 @@
 //! completed, the registers that anything outside this module sees are those from before it.
 
 use super::{
+    leave::LeaveCause,
     local,
     stub::{
         StubInstruction,
@@ -54,6 +55,7 @@ use crate::{
             Update,
             UpdateOp, //
         },
+        life::HomeNeed,
         prepare::Reason, //
     },
 };
@@ -71,10 +73,8 @@ const BUS_ADRERR: i32 = 2;
 /// The reason for which an instruction does not complete.
 #[derive(Clone, Copy)]
 pub(super) enum Obstacle {
-    /// Home wants the process back, or cannot make this access.
+    /// The instruction works only at home, or home wants the process back.
     NeedsHome,
-    /// The instruction works only at home.
-    Unsupported,
     /// The instruction raises a signal: its number, its code and its address.
     Signal(u32, i32, u64),
     /// The guest cannot continue.
@@ -108,7 +108,7 @@ fn local_fault(addr: u64, len: usize, prot: u32) -> Obstacle {
     match violation(addr, prot) {
         Some(signal) => signal,
         // The second page may be at home.
-        None if last > addr => violation(last, prot).unwrap_or(Obstacle::Unsupported),
+        None if last > addr => violation(last, prot).unwrap_or(Obstacle::NeedsHome),
         None => Obstacle::Signal(bindings::SIGBUS, BUS_ADRERR, addr),
     }
 }
@@ -149,14 +149,10 @@ impl GuestThread {
     fn conclude_access(&self, outcome: Result<(), Obstacle>) -> Result {
         // The next pass does the work that has waited for the instruction.
         sys::task::raise_resume();
+        let failed_ip = self.update(|state| state.failed_ip.take());
         match outcome {
             Ok(()) => Ok(()),
-            Err(Obstacle::NeedsHome | Obstacle::Unsupported) => {
-                if !self.leave_to_repeat(Reason::Failed)? {
-                    self.report_wait();
-                }
-                Ok(())
-            }
+            Err(Obstacle::NeedsHome) => self.leave_for_access(failed_ip),
             Err(Obstacle::Signal(signal, code, addr)) => {
                 access::force_fault(signal, code, addr, self.state().fault.is_write);
                 Ok(())
@@ -165,35 +161,29 @@ impl GuestThread {
         }
     }
 
-    /// Logs the second return in a row that has failed for one instruction. After the first, home
-    /// makes the access if it can.
-    fn report_wait(&self) {
+    /// Returns home for the faulting instruction. After a failure, home makes the access if it can,
+    /// so the thread counts as waiting only if the previous return at `failed_ip` was for the same.
+    fn leave_for_access(&self, failed_ip: Option<u64>) -> Result {
         let ip = self.state().fault.ip;
-        let failures = self.update(|state| {
-            let (last_ip, count) = state.failed_returns;
-            state.failed_returns = (
-                ip,
-                if last_ip == ip {
-                    count.saturating_add(1)
-                } else {
-                    1
-                },
-            );
-            state.failed_returns.1
-        });
-        if failures == 2 {
-            let origin = self.guest.origin();
-            pr_warn!(
-                "guest {} of node {}: waits to return home for its instruction at {:#x}\n",
-                origin.pid,
-                origin.node,
-                ip
-            );
-        }
+        self.update(|state| state.failed_ip = Some(ip));
+        let need = match failed_ip == Some(ip) {
+            true => HomeNeed::Instruction,
+            false => HomeNeed::None,
+        };
+        let cause = LeaveCause {
+            why: Reason::Failed,
+            need,
+            needed_for: ip,
+        };
+        self.leave_to_repeat(cause).map(drop)
     }
 
     fn try_access(&self, fault: &UserFault, regs: &mut Regs<'_>) -> Result<(), Obstacle> {
-        let instruction = access::next_instruction().ok_or(Obstacle::Unsupported)?;
+        if AddressSpace::current()?.near_map_limit() {
+            // A stub could not be mapped.
+            return Err(Obstacle::NeedsHome);
+        }
+        let instruction = access::next_instruction().ok_or(Obstacle::NeedsHome)?;
         let is_first = fault.addr % PAGE as u64 != 0 || is_at_home(fault.addr - 1)?;
         match plan::plan(&instruction, &regs.user(), fault, is_first) {
             Some(AccessPlan::Run(operand)) if is_at_home(operand.addr)? => {
@@ -204,7 +194,7 @@ impl GuestThread {
                 regs.set_user(&transfer.after);
                 Ok(())
             }
-            _ => Err(Obstacle::Unsupported),
+            _ => Err(Obstacle::NeedsHome),
         }
     }
 
@@ -215,8 +205,7 @@ impl GuestThread {
         operand: Operand,
         regs: &mut Regs<'_>,
     ) -> Result<(), Obstacle> {
-        let stub =
-            |readable| Stub::new(instruction, &operand, readable).ok_or(Obstacle::Unsupported);
+        let stub = |readable| Stub::new(instruction, &operand, readable).ok_or(Obstacle::NeedsHome);
         let mut run = StubInstruction {
             // An update cannot be undone, so this must not fail after it.
             stub: stub(MAX_OPERAND)?,
@@ -225,7 +214,7 @@ impl GuestThread {
             len: instruction.bytes().len() as u64,
             copies: [[0; MAX_OPERAND], [u8::MAX; MAX_OPERAND]],
             readable: MAX_OPERAND,
-            beyond: Obstacle::Unsupported,
+            beyond: Obstacle::NeedsHome,
         };
         let (len, update) = match operand.usage {
             OperandUse::Store => return Ok(self.begin_stub(run, regs)?),
@@ -253,7 +242,7 @@ impl GuestThread {
             self.write_at_home(at, first.get(range).ok_or(EINVAL)?)
         };
         match run.operand.usage {
-            OperandUse::Load if result.copies != run.copies => Err(Obstacle::Unsupported),
+            OperandUse::Load if result.copies != run.copies => Err(Obstacle::NeedsHome),
             OperandUse::Load | OperandUse::Atomic(..) => Ok(()),
             OperandUse::Modify(len) => store(0..len),
             OperandUse::Store => stored_runs(first, second).try_for_each(store),
@@ -320,7 +309,7 @@ impl GuestThread {
         let may_lock =
             update.is_some_and(|it| it.op == UpdateOp::CompareSwap && it.operand[0] != 0);
         if may_lock && self.would_hide_family_mutex(robust_futex)? {
-            return Ok((0, Some(Obstacle::Unsupported)));
+            return Ok((0, Some(Obstacle::NeedsHome)));
         }
         // Another process may learn from a store of all that this one has done before.
         self.local.end_permit()?;

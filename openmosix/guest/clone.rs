@@ -98,7 +98,7 @@ impl GuestThread {
         while child.vfork().await_child()? {
             regs.set_result(result);
             self.handle_queued()?;
-            if self.leave(Reason::Stay, None)? {
+            if self.leave(Reason::Stay.into(), None)? {
                 return Err(EINTR);
             }
             child.vfork().unpark();

@@ -7,6 +7,7 @@ use super::{
         HomeSecond,
         SECOND, //
     },
+    leave::LeaveCause,
     stub::StubPhase,
     thread::GuestThread, //
 };
@@ -36,6 +37,7 @@ use crate::{
     wire::{
         call::Reply,
         journal::Deferred,
+        life::HomeNeed,
         prepare::Reason, //
     },
 };
@@ -140,11 +142,20 @@ impl GuestThread {
         Ok(())
     }
 
-    /// Returns the process home to repeat the call there. If home lacks the memory, the call fails
-    /// with `ENOMEM`, as any call may.
+    /// Returns the process home to repeat the call there. If home lacks the memory, the call
+    /// [fails or waits](syscall::is_refusable).
     fn call_at_home(&self, regs: &mut Regs<'_>) -> Result {
+        let (nr, args) = regs.call();
+        let is_native = !regs.is_compat();
+        let cause = |need| LeaveCause {
+            why: Reason::Stay,
+            need,
+            needed_for: if is_native { nr.into() } else { u64::MAX },
+        };
         let before = regs.rewind();
-        if !self.leave(Reason::Stay, None)? {
+        if !(is_native && syscall::is_refusable(nr, &args)) {
+            self.leave_to_repeat(cause(HomeNeed::Call))?;
+        } else if !self.leave(cause(HomeNeed::RefusedCall), None)? {
             regs.restore(before);
             regs.set_result(i64::from(ENOMEM.to_errno()));
         }

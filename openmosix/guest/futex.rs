@@ -60,13 +60,17 @@ impl GuestThread {
         }
     }
 
-    /// Returns whether the futex is in a file that other processes may map at home.
+    /// Returns whether the futex is in a file that other processes may map at home. In a writable
+    /// private mapping, `futex()` gives the process its own copy of the page.
     fn is_futex_of_file(&self, args: &Args) -> Result<bool> {
         const FILES: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FILE
             | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHARED;
 
-        let private = args[1] as u32 & PRIVATE != 0;
-        Ok(!private && AddressSpace::current()?.range_has(args[0], 4, FILES))
+        if args[1] as u32 & PRIVATE != 0 {
+            return Ok(false);
+        }
+        let vma = AddressSpace::current()?.vma_at(args[0]);
+        Ok(vma.is_some_and(|it| 1 << it.kind & FILES != 0 && it.prot & bindings::PROT_WRITE == 0))
     }
 
     /// Runs one attempt of `futex()`, during which home may [park](super::parking) the thread.

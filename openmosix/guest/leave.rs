@@ -14,6 +14,7 @@ use crate::{
         loan::Loan,
         thread::ThreadImage, //
     },
+    limits::RETURN_RETRY_MS,
     link::{
         stream::Stream,
         Deadline,
@@ -34,7 +35,10 @@ use crate::{
     wire::{
         bypass::Lend,
         image::ImageEnd,
-        life,
+        life::{
+            self,
+            HomeNeed, //
+        },
         prepare::{
             Abort,
             Reason, //
@@ -51,27 +55,42 @@ use kernel::{
 /// Milliseconds for which a return after a fault is retried while home is out of memory.
 const FAULT_MS: u32 = 60_000;
 
-/// Milliseconds after which an instruction that needs home is repeated if the return has failed.
-const REPEAT_MS: u32 = 500;
+/// The cause for which a thread stops to leave its node: see [`life::Quiesced`].
+#[derive(Clone, Copy)]
+pub(super) struct LeaveCause {
+    pub(super) why: Reason,
+    pub(super) need: HomeNeed,
+    pub(super) needed_for: u64,
+}
+
+impl From<Reason> for LeaveCause {
+    fn from(why: Reason) -> Self {
+        Self {
+            why,
+            need: HomeNeed::None,
+            needed_for: 0,
+        }
+    }
+}
 
 impl GuestThread {
     /// Returns home because of a fatal fault. The thread cannot continue here, so the return is
     /// retried while home is out of memory.
     pub(super) fn leave_for_fault(&self, fault: Option<[u8; signal::INFO]>) -> Result {
         retry::on_enomem(Deadline::ms(FAULT_MS), || {
-            self.leave(Reason::Failed, fault)?
+            self.leave(Reason::Failed.into(), fault)?
                 .then_some(())
                 .ok_or(ENOMEM)
         })
     }
 
-    /// Returns home for an instruction that only works there. The program is healthy, so until home
-    /// has room, it handles its signals and repeats the instruction. Returns whether it has left.
-    pub(super) fn leave_to_repeat(&self, why: Reason) -> Result<bool> {
-        let has_left = self.leave(why, None)?;
+    /// Returns home for a call or an instruction that only works there. The program is healthy, so
+    /// until home has room, it handles its signals and tries again. Returns whether it has left.
+    pub(super) fn leave_to_repeat(&self, cause: LeaveCause) -> Result<bool> {
+        let has_left = self.leave(cause, None)?;
         if !has_left {
             let has_event = || self.rpc.has_event();
-            ignore_timeout(poll_until(Deadline::ms(REPEAT_MS), 20, has_event))?;
+            ignore_timeout(poll_until(Deadline::ms(RETURN_RETRY_MS), 20, has_event))?;
             sys::task::raise_resume();
         }
         Ok(has_left)
@@ -79,7 +98,11 @@ impl GuestThread {
 
     /// Quiesces the thread and sends its state home. Returns whether the process has migrated, home
     /// or to another node; the task then exits.
-    pub(super) fn leave(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result<bool> {
+    pub(super) fn leave(
+        &self,
+        cause: LeaveCause,
+        fault: Option<[u8; signal::INFO]>,
+    ) -> Result<bool> {
         if self.is_vfork_child {
             self.process.vfork().park()?;
         }
@@ -87,7 +110,7 @@ impl GuestThread {
         self.guest.quiesced.fetch_add(1, Relaxed);
         let boost = PriorityBoost::begin();
         let left = self
-            .send_thread(why, fault)
+            .send_thread(cause, fault)
             .and_then(|()| self.await_verdict());
         drop(boost);
         self.guest.outflow.end();
@@ -96,7 +119,7 @@ impl GuestThread {
     }
 
     /// Sends the thread's image, and the undelivered signals, which home has already dequeued.
-    fn send_thread(&self, why: Reason, fault: Option<[u8; signal::INFO]>) -> Result {
+    fn send_thread(&self, cause: LeaveCause, fault: Option<[u8; signal::INFO]>) -> Result {
         let stream = self.rpc.stream();
         let cpu_ns = sys::task::cpu_time(&self.task);
         let together = stream.connection().together();
@@ -104,8 +127,10 @@ impl GuestThread {
         stream.send(
             0,
             &life::Quiesced {
-                why: why.into(),
+                why: cause.why.into(),
                 cpu_ns,
+                need: cause.need,
+                needed_for: cause.needed_for,
             },
         )?;
         if let Some(info) = fault {

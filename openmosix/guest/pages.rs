@@ -336,7 +336,11 @@ fn poke(
     let poke: pages::Poke<'_> = frame.read()?;
     let mut len = 0;
     for (addr, data) in poke.changes.iter() {
-        match retry_on_enomem(stream, deadline, || change(memory, addr, data, page)) {
+        let apply = || match poke.kind {
+            pages::PokeKind::Originals => memory.supply(addr, data),
+            pages::PokeKind::Stores => change(memory, addr, data, page),
+        };
+        match retry_on_enomem(stream, deadline, apply) {
             // The address is mapped at home, but not in the guest.
             Err(error) if error == EFAULT => {}
             changed => changed?,

@@ -3,6 +3,7 @@
 //! The return to user mode: the steps of the [dialogue](crate::dialogue::guest) with home.
 
 use super::{
+    leave::LeaveCause,
     rpc::{
         queue,
         HomeEvent, //
@@ -30,7 +31,10 @@ use crate::{
     },
     wire::{
         journal::Deferred,
-        life,
+        life::{
+            self,
+            HomeNeed, //
+        },
         prepare::Reason,
         Kind, //
     },
@@ -118,12 +122,16 @@ impl GuestThread {
                 self.dialogue(|it| it.end_pause(continues));
             }
             GuestStep::Leave { restarts } => {
-                if !self.leave(Reason::Asked, None)? && restarts {
+                if !self.leave(Reason::Asked.into(), None)? && restarts {
                     signal::raise_restart();
                 }
             }
             GuestStep::AccessHome => self.begin_access(regs)?,
-            GuestStep::ReturnHome => drop(self.leave_to_repeat(Reason::Processor)?),
+            GuestStep::ReturnHome => drop(self.leave_to_repeat(LeaveCause {
+                why: Reason::Processor,
+                need: HomeNeed::Instruction,
+                needed_for: regs.place().ip,
+            })?),
         }
         Ok(())
     }

@@ -29,8 +29,8 @@ pub(super) struct PrivateState {
     /// The latest fault on home-resident memory.
     pub(super) fault: UserFault,
     pub(super) stub: StubPhase,
-    /// The instruction for which a return has last failed, and the number of such failures.
-    pub(super) failed_returns: (u64, u8),
+    /// The address of the latest such instruction, if a return for it has failed.
+    pub(super) failed_ip: Option<u64>,
     /// The task has killed itself: the process has migrated or exited, or home is lost.
     pub(super) exiting: bool,
 }

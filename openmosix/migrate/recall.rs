@@ -110,6 +110,7 @@ pub(super) fn run(
     let end = match place {
         NewPlace::Unchanged => {
             die_if_too_large(state.process(), &stopped)?;
+            state.process().note_unmet(stopped.need, stopped.needed_for);
             return resume_guest(state.process(), deputy, &stopped).map(|()| None);
         }
         // The guest cannot continue on its stale copy of the memory.

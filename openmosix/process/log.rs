@@ -38,6 +38,7 @@ use kernel::{
 static MIGRATIONS: LineLimit = LineLimit::new("migration", 1000);
 static KILLS: LineLimit = LineLimit::new("kill", 5000);
 static RESTARTS: LineLimit = LineLimit::new("restart", 100);
+static NEEDS: LineLimit = LineLimit::new("return", 100);
 
 const MINUTE_NS: i64 = 60 * NSEC_PER_SEC;
 
@@ -114,6 +115,14 @@ pub(super) fn migration(task: &Task, record: &Record) {
             record.bytes() / 1024,
             record.total_ms()
         ),
+    }
+}
+
+/// Warns of the `effect` on a process that needs its home node, and cannot return.
+pub(super) fn unmet_need(task: &Task, effect: fmt::Arguments<'_>) {
+    if NEEDS.has_room() {
+        let (pid, name) = (task.tgid(), Name(sys::task::comm(task)));
+        pr_warn!("process {pid} ({name}) cannot return home, so its {effect}\n");
     }
 }
 

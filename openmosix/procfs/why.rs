@@ -85,6 +85,12 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
     if process.is_some_and(Process::exceeds_group) {
         seq_print!(to, "exceeds_cgroup: 1\n");
     }
+    let (refused, awaited) = process.map(Process::unmet_needs).unwrap_or_default();
+    for (key, need) in [("refused_away", refused), ("waits_for_home", awaited)] {
+        if let Some(need) = need {
+            seq_print!(to, "{}: {}\n", key, need);
+        }
+    }
     if let Some(share) = process.and_then(Process::share) {
         seq_print!(to, "wants: {}.{:02}\n", share / 100, share % 100);
     }

@@ -87,6 +87,9 @@ pub const TOOL_SILENCE_MS: u32 = 20_000;
 /// The time for which a process that has lost its guest waits for its supervisor to end the job.
 pub const SUPERVISOR_MS: u32 = 30_000;
 
+/// Milliseconds after which a thread that needs its home node repeats a failed return.
+pub const RETURN_RETRY_MS: u32 = 500;
+
 const _: () = {
     assert!(
         TOOL_SILENCE_MS < RELAY_MS,

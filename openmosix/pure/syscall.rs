@@ -140,6 +140,26 @@ pub fn may_touch(nr: u64, args: &Args) -> bool {
         })
 }
 
+/// Returns whether a call fails with `ENOMEM` if it needs home and the process cannot return.
+///
+/// Programs expect that of calls which acquire resources or use optional features. They would abort
+/// if any other call failed, so that one waits.
+pub fn is_refusable(nr: u32, args: &Args) -> bool {
+    use Special::*;
+
+    match (operation(nr), route(nr.into(), args)) {
+        (CallOp::Futex | CallOp::Futex2 { .. }, _) => false,
+        (CallOp::Exec | CallOp::Clone(_) | CallOp::Ioctl, _) | (_, Route::HomeFirst) => true,
+        (_, Route::Special(special)) => {
+            matches!(
+                special,
+                Mmap | Munmap | Mprotect | Mremap | Madvise | Mincore
+            )
+        }
+        _ => false,
+    }
+}
+
 /// Does a call receive data only to throw it away? TCP writes nothing to the buffer then, whatever it returns.
 fn discards(nr: u32, args: &Args) -> bool {
     const MSG_TRUNC: u64 = 0x20;

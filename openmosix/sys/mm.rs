@@ -20,7 +20,10 @@ use kernel::{
     task::Task, //
 };
 
-use super::pages::Held;
+use super::pages::{
+    Held,
+    TakenPage, //
+};
 use crate::wire::pages::FileRef;
 
 /// The page size in bytes.
@@ -254,6 +257,17 @@ impl AddressSpace {
         })
     }
 
+    /// Like [`Self::put`], but keeps a page that is private to the process already.
+    pub(crate) fn supply(&self, addr: u64, data: &[u8]) -> Result {
+        if data.len() != PAGE || addr % PAGE as u64 != 0 {
+            return Err(EINVAL);
+        }
+        // SAFETY: By the type invariant; `data` is a page of bytes.
+        kernel::error::to_result(unsafe {
+            bindings::openmosix_supply_page(self.0.as_ptr(), addr as usize, data.as_ptr().cast())
+        })
+    }
+
     /// Overwrites part of an existing page. `data` must not cross a page boundary.
     pub(crate) fn patch(&self, addr: u64, data: &[u8]) -> Result {
         if data.len() > PAGE - addr as usize % PAGE {
@@ -311,12 +325,21 @@ impl AddressSpace {
         unsafe { bindings::openmosix_is_held(self.0.as_ptr(), addr as usize) }
     }
 
-    /// Removes home's temporary copy of a guest's page, and returns its last content.
-    pub(crate) fn take(&self, addr: u64, to: &mut [u8; PAGE]) -> Result<PageContent> {
+    /// Removes home's temporary copy of a guest's page, and returns its content. Also returns the
+    /// page if I/O may still change it.
+    pub(crate) fn take(
+        &self,
+        addr: u64,
+        to: &mut [u8; PAGE],
+    ) -> Result<(PageContent, Option<TakenPage>)> {
+        let (mm, mut held) = (self.0.as_ptr(), core::ptr::null_mut());
         // SAFETY: By the type invariant; `to` has room for a page.
-        content(unsafe {
-            bindings::openmosix_take_page(self.0.as_ptr(), addr as usize, to.as_mut_ptr().cast())
-        })
+        let ret = unsafe {
+            bindings::openmosix_take_page(mm, addr as usize, to.as_mut_ptr().cast(), &mut held)
+        };
+        // SAFETY: The C function has taken a reference on the page that it has stored.
+        let held = NonNull::new(held).map(|page| unsafe { TakenPage::from_raw(page) });
+        Ok((content(ret)?, held))
     }
 
     /// Drops the pages of a range beyond the end of a truncated file, including private copies.

@@ -13,7 +13,10 @@ use super::{
     },
     read_ahead::ReadAhead, //
 };
-use core::ptr::null_mut;
+use core::ptr::{
+    null_mut,
+    NonNull, //
+};
 use kernel::{
     bindings,
     error::to_result,
@@ -101,6 +104,44 @@ impl Drop for Held {
             // SAFETY: By the type invariant.
             unsafe { bindings::openmosix_put_pages(self.0.as_mut_ptr(), self.count()) };
         }
+    }
+}
+
+/// A page that has been unmapped while I/O may still change it.
+///
+/// # Invariants
+///
+/// This value owns a reference on the page.
+pub(crate) struct TakenPage(NonNull<bindings::page>);
+
+// SAFETY: A page may be used and put from any task.
+unsafe impl Send for TakenPage {}
+
+impl TakenPage {
+    /// # Safety
+    ///
+    /// The caller must transfer a reference on `page`.
+    pub(super) unsafe fn from_raw(page: NonNull<bindings::page>) -> Self {
+        // INVARIANT: By the safety requirements.
+        Self(page)
+    }
+
+    /// Copies the page. Returns it if its content is not final yet.
+    pub(crate) fn copy(self, to: &mut [u8; PAGE]) -> Option<Self> {
+        let page = core::mem::ManuallyDrop::new(self).0;
+        // SAFETY: By the type invariant; `to` has room for a page.
+        let is_held =
+            unsafe { bindings::openmosix_copy_taken(page.as_ptr(), to.as_mut_ptr().cast()) };
+        // INVARIANT: The C function has kept the reference in this case.
+        is_held.then(|| Self(page))
+    }
+}
+
+impl Drop for TakenPage {
+    fn drop(&mut self) {
+        let mut page = self.0.as_ptr();
+        // SAFETY: By the type invariant.
+        unsafe { bindings::openmosix_put_pages(&mut page, 1) };
     }
 }
 

@@ -11,13 +11,16 @@
 #include "probe.h"
 
 #include <fcntl.h>
+#include <linux/futex.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <setjmp.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/uio.h>
 #include <ucontext.h>
 
 #include "access_instructions.h"
@@ -364,14 +367,13 @@ static void expect_refused(size_t size, int prot, int flags)
 	expect(node ? start == MAP_FAILED && errno == ENOMEM : !munmap(start, size), "%p", start);
 }
 
-/* Mappings that would be too slow, or would miss the program's own stores, are refused. */
+/* Mappings that could not run code, or would miss the program's own stores, are refused. */
 static void refusal(void)
 {
 	char path[32];
 	void *start;
 	int reader;
 
-	expect_refused(2 << 20, PROT_READ | PROT_WRITE, MAP_SHARED);
 	expect_refused(PAGE, PROT_READ | PROT_EXEC, MAP_SHARED);
 	expect_refused(PAGE, PROT_READ, MAP_PRIVATE);
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", file);
@@ -382,6 +384,134 @@ static void refusal(void)
 	expect(((struct shared *)start)->counter == 7, "a second mapping has missed a store");
 	must(munmap(start, PAGE));
 	close(reader);
+}
+
+/* More than one message carries. */
+#define LARGE (3UL << 19)
+#define SLOT 512UL
+
+static atomic_bool is_done;
+static atomic_ulong *neighbour;
+static unsigned long neighbour_count;
+
+/* Count in the page in which another thread's buffer begins, and make calls that flush its copies. */
+static void *disturb(void *unused)
+{
+	do {
+		expect(pread(file, memory + PAGE, SLOT, 0) == SLOT, "%s", strerror(errno));
+		++*neighbour;
+		neighbour_count++;
+	} while (!is_done);
+	return unused;
+}
+
+/* Read @expected from @fd into the untouched @area, in front of which another thread counts. */
+static void read_beside_thread(int fd, uint8_t *area, const uint8_t *expected, const char *behind)
+{
+	pthread_t thread;
+
+	is_done = false;
+	neighbour = (atomic_ulong *)area;
+	neighbour_count = 0;
+	expect(!pthread_create(&thread, NULL, disturb, NULL), "no thread");
+	expect(pread(fd, area + SLOT, LARGE, 0) == LARGE, "%s", strerror(errno));
+	is_done = true;
+	pthread_join(thread, NULL);
+	expect(!memcmp(area + SLOT, expected, LARGE), "the data differs");
+	expect(!strcmp((char *)area + SLOT + LARGE, behind), "the bytes behind the buffer differ");
+	expect(*neighbour == neighbour_count, "%lu of %lu updates", *neighbour, neighbour_count);
+	must(munmap(area, SLOT + LARGE));
+}
+
+static void *map_private(int fd)
+{
+	return must(mmap(NULL, SLOT + LARGE, PROT_READ | PROT_WRITE,
+			 MAP_PRIVATE | (fd < 0 ? MAP_ANONYMOUS : 0), fd, 0));
+}
+
+static void *wait_for_ever(void *unused)
+{
+	for (;;)
+		pause();
+	return unused;
+}
+
+static void add_thread(void)
+{
+	pthread_t thread;
+
+	expect(!pthread_create(&thread, NULL, wait_for_ever, NULL), "no thread");
+}
+
+/* A process with threads transfers large buffers, and buffers in memory at home. */
+static void buffers(void)
+{
+	static uint8_t data[LARGE];
+	struct iovec vector[] = { { data, SLOT }, { data + SLOT, LARGE - SLOT } };
+	int fd = must(open("data", O_RDWR | O_CREAT, 0600));
+	int blank = must(open("blank", O_RDWR | O_CREAT, 0600));
+	uint8_t *large;
+	int direct;
+
+	add_thread();
+	fill(data, LARGE, 1);
+	expect(writev(fd, vector, 2) == LARGE, "%s", strerror(errno));
+	read_beside_thread(fd, map_private(-1), data, "");
+	expect(pwrite(blank, "end", 3, SLOT + LARGE) == 3, "%s", strerror(errno));
+	read_beside_thread(fd, map_private(blank), data, "end");
+	must(fsync(fd));
+	direct = must(open("data", O_RDONLY | O_DIRECT));
+	read_beside_thread(direct, map_private(-1), data, "");
+
+	large = must(mmap(NULL, LARGE, PROT_READ | PROT_WRITE, MAP_SHARED, blank, 0));
+	expect(pread(fd, large, LARGE, 0) == LARGE, "%s", strerror(errno));
+	expect(large[LARGE - 1] == data[LARGE - 1], "the last byte differs");
+	must(munmap(large, LARGE));
+}
+
+/* A futex that could be shared works among threads, in memory that comes from the program's file. */
+static void futexes(void)
+{
+	static int word = 1;
+
+	add_thread();
+	expect(syscall(SYS_futex, &word, FUTEX_WAIT, 0, NULL) == -1 && errno == EAGAIN, "%s",
+	       strerror(errno));
+}
+
+/* A read-only mapping shows what another process has stored through its own. */
+static void observer(void)
+{
+	int fd = must(open("observed", O_RDWR | O_CREAT, 0600)), to_writer[2], to_reader[2];
+	volatile char *byte;
+	pid_t writer;
+	char round;
+
+	must(ftruncate(fd, PAGE));
+	close(fd);
+	must(pipe(to_writer));
+	must(pipe(to_reader));
+	writer = probe_helper();
+	if (!writer) {
+		must(read(to_writer[0], &round, 1));
+		fd = must(open("observed", O_RDWR));
+		byte = must(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0));
+		for (; round; must(read(to_writer[0], &round, 1))) {
+			*byte = round;
+			must(write(to_reader[1], &round, 1));
+		}
+		_exit(0);
+	}
+	byte = must(mmap(NULL, PAGE, PROT_READ, MAP_SHARED, must(open("observed", O_RDONLY)), 0));
+	for (char i = 1; i < 5; i++) {
+		expect(*byte == i - 1, "%d before round %d", *byte, i);
+		must(write(to_writer[1], &i, 1));
+		must(read(to_reader[0], &round, 1));
+		expect(*byte == i, "%d in round %d", *byte, i);
+	}
+	must(write(to_writer[1], "", 1));
+	probe_reap(writer);
+	must(munmap((void *)byte, PAGE));
 }
 
 static void leave_home(size_t ballast)
@@ -401,7 +531,8 @@ int main(int argc, char **argv)
 	static const struct { const char *name; void (*run)(void); } parts[] = {
 		{ "instructions", instructions }, { "faults", faults }, { "signals", signals },
 		{ "counters", counters }, { "robust", robust }, { "mixed", mixed },
-		{ "stops", stops }, { "refusal", refusal }, {},
+		{ "stops", stops }, { "refusal", refusal }, { "buffers", buffers },
+		{ "futexes", futexes }, { "observer", observer }, {},
 	}, *part;
 	int channel[2];
 	pid_t helper;

@@ -193,6 +193,43 @@ static const char *do_mlock(NO_ARGUMENT)
 	return outcome(!mlock(&block_count, 1) && !munlock(&block_count, 1));
 }
 
+static pthread_t home_thread;
+
+/* futex_wake() of a word of 32 bits works only at home in a process with threads. */
+static void *call_at_home(void *unused)
+{
+	static int word;
+
+	must(syscall(454, &word, ~0U, 1, 2));
+	return unused;
+}
+
+/* So does a store of the x87 to shared memory. */
+static void *store_at_home(void *unused)
+{
+	int fd = must(memfd_create("slot", 0));
+	double *slot;
+
+	must(ftruncate(fd, PAGE));
+	slot = must(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0));
+	asm volatile("fld1; fstpl %0" : "=m" (*slot));
+	expect(*slot == 1, "%f", *slot);
+	return unused;
+}
+
+static const char *do_need_home(const char *what)
+{
+	errno = pthread_create(&home_thread, NULL,
+			       strcmp(what, "call") ? store_at_home : call_at_home, NULL);
+	return outcome(!errno);
+}
+
+static const char *do_join(NO_ARGUMENT)
+{
+	errno = pthread_join(home_thread, NULL);
+	return outcome(!errno);
+}
+
 static const char *do_crash(const char *how)
 {
 	struct rlimit limit = { RLIM_INFINITY, RLIM_INFINITY };
@@ -367,6 +404,8 @@ static const struct command {
 	{ "free", do_free },		/* release all blocks */
 	{ "fork", do_fork },		/* verify the blocks in a child on the same node */
 	{ "mlock", do_mlock },		/* make a call that only the home node can execute */
+	{ "need-home", do_need_home },	/* call or instruction: start a thread that needs home */
+	{ "join", do_join },		/* wait for that thread */
 	{ "crash", do_crash },		/* abort or fault: die, with core dumps enabled */
 	{ "exec", do_exec },		/* first or other: restart the probe from that thread */
 	{ "threads", do_threads },	/* COUNT: start threads that wait at a barrier */

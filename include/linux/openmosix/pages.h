@@ -44,6 +44,7 @@ unsigned long openmosix_new_pages(struct page **pages, unsigned long nr);
 int openmosix_map_pages(struct mm_struct *mm, unsigned long addr, struct page **pages,
 			unsigned long nr);
 int openmosix_put_page(struct mm_struct *mm, unsigned long addr, const void *data);
+int openmosix_supply_page(struct mm_struct *mm, unsigned long addr, const void *data);
 void openmosix_release(struct mm_struct *mm);
 void openmosix_unlock_fault(struct vm_fault *vmf);
 bool openmosix_is_probe(const struct vm_fault *vmf);
@@ -53,7 +54,8 @@ long openmosix_get_file_pages(struct mm_struct *mm, unsigned long addr,
 			      const struct openmosix_file_ref *file_ref, unsigned long nr,
 			      struct page **pages);
 int openmosix_peek_page(struct mm_struct *mm, unsigned long addr, void *data);
-int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data);
+int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data, struct page **held);
+bool openmosix_copy_taken(struct page *page, void *data);
 int openmosix_read(struct mm_struct *mm, unsigned long addr, void *data, size_t len);
 int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data);
 int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *data, size_t len);

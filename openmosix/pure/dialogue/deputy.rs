@@ -278,7 +278,7 @@ impl DeputyDialogue {
     }
 
     /// Records `Quiesced`, and returns whether the guest was recalled to its home. If the guest has
-    /// stopped `for_call` and the return fails, that call fails too, and is not restarted.
+    /// stopped `for_call` and the return fails, that call does not reach home.
     pub fn quiesce(&mut self, for_call: bool) -> bool {
         self.phase = DeputyPhase::Running;
         self.awaits_restart &= !for_call;

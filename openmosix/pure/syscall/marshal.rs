@@ -127,6 +127,43 @@ impl Plan {
     }
 }
 
+/// Calls `visit` with the address and the length of each range that a call of any size may access.
+/// A range is visited before it is read from `mem`.
+pub fn each_range<M: UserMemory>(
+    nr: u64,
+    args: &Args,
+    mem: &M,
+    visit: impl FnMut(u64, u64) -> Result<(), Fallback>,
+) -> Result<(), Fallback> {
+    let params = describe(nr, args).ok_or(Fallback::Undescribed)?;
+    walk(params, args, &mut RangeWalk { mem, visit })
+}
+
+/// The walk of [`each_range`].
+struct RangeWalk<'m, M, F> {
+    mem: &'m M,
+    visit: F,
+}
+
+impl<M: UserMemory, F: FnMut(u64, u64) -> Result<(), Fallback>> Walker for RangeWalk<'_, M, F> {
+    type Error = Fallback;
+    const MAX_BYTES: u64 = u64::MAX;
+
+    fn string(&mut self, place: SegmentPlace, max: u32) -> Result<u32, Fallback> {
+        (self.visit)(place.addr, 1)?;
+        string(self.mem, place.addr, max)
+    }
+
+    fn field(&mut self, place: SegmentPlace, offset: u32, to: &mut [u8]) -> Result<(), Fallback> {
+        (self.visit)(place.addr.wrapping_add(offset.into()), to.len() as u64)?;
+        field(self.mem, place, offset, to)
+    }
+
+    fn segment(&mut self, segment: &Segment) -> Result<(), Fallback> {
+        (self.visit)(segment.addr, segment.len.into())
+    }
+}
+
 /// The bytes that a string takes in a request.
 fn string<M: UserMemory>(mem: &M, addr: u64, max: u32) -> Result<u32, Fallback> {
     let len = u32::try_from(mem.string_len(addr, max as usize)?).map_err(|_| TooLarge)?;

@@ -93,6 +93,9 @@ pub trait Walker {
     /// Why the walk ends early.
     type Error: From<TooLarge>;
 
+    /// The maximum total size of the segments.
+    const MAX_BYTES: u64 = MAX_DATA as u64;
+
     /// The bytes that a string at this place takes, its NUL included, `max` at most.
     fn string(&mut self, place: SegmentPlace, max: u32) -> Result<u32, Self::Error>;
 
@@ -220,7 +223,7 @@ impl<W: Walker> Walk<'_, W> {
         }
         self.total = self.total.saturating_add(len);
         self.segments = self.segments.saturating_add(1);
-        if self.total > MAX_DATA as u64 || self.segments > MAX_SEGMENTS {
+        if self.total > W::MAX_BYTES || self.segments > MAX_SEGMENTS {
             return Err(TooLarge.into());
         }
         let segment = Segment {
@@ -228,7 +231,8 @@ impl<W: Walker> Walk<'_, W> {
             part: self.part,
             dir: traits.dir,
             addr,
-            len: u32::try_from(len).map_err(|_| TooLarge)?,
+            // No call transfers more.
+            len: u32::try_from(len).unwrap_or(u32::MAX),
             back: traits.back,
             holder: traits.holder,
             array: traits.array,

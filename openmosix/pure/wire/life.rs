@@ -67,6 +67,24 @@ pub struct Quiesced {
     pub why: Code<Reason, u64>,
     /// The guest's total CPU time.
     pub cpu_ns: u64,
+    /// What becomes of the thread if it cannot return.
+    pub need: HomeNeed,
+    /// The number of the call, or the address of the instruction.
+    pub needed_for: u64,
+}
+
+/// The effect of a failed return on the thread that has stopped for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u32)]
+pub enum HomeNeed {
+    /// The thread continues.
+    None = 0,
+    /// Its call fails with `ENOMEM`.
+    RefusedCall = 1,
+    /// It repeats its call until the process has returned.
+    Call = 2,
+    /// It repeats its instruction until then.
+    Instruction = 3,
 }
 
 /// Invalidates the unmodified pages in a range whose file has changed. Home to guest, while the

@@ -231,9 +231,21 @@ pub struct Bytes<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x64, sender = home, max = BULK + MAX_FIELDS, reply = Done)]
 pub struct Poke<'a> {
+    /// The meaning of the changes.
+    pub kind: PokeKind,
     /// At most [`BULK`] bytes of changes, each a [`ChangeHead`](super::changes::ChangeHead) and its
     /// contents. Unchanged bytes are not sent, so concurrent stores to adjacent bytes survive.
     pub changes: Changes<'a>,
+}
+
+/// The meaning of the changes in a [`Poke`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
+#[repr(u32)]
+pub enum PokeKind {
+    /// Bytes that a call has stored.
+    Stores = 1,
+    /// Whole pages of a file, which the guest installs only where it has no private page.
+    Originals = 2,
 }
 
 /// Requests the guest's resource usage.

@@ -97,7 +97,7 @@ class Arrival:
             else:
                 self.pages.tell(m.NoPage(addr, 1, m.NoPageCause.EMPTY), seq)
         elif kind == "Poke":
-            at, count = 0, 0
+            payload, at, count = m.Poke.decode(payload).changes, 0, 0
             while at < len(payload):
                 (addr, size), at = m.ChangeHead.take(payload, at)
                 page = bytearray(self.memory.get(addr & -PAGE, bytes(PAGE)))

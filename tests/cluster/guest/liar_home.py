@@ -422,10 +422,12 @@ def lanes(forger, model, rounds):
                     if way < 2:
                         guest.pages.tell(m.Fetch(addr, rng.choice((count, (1 << 64) - 1))), 1)
                     elif way == 2:
-                        guest.pages.send("Poke", bytes(m.ChangeHead(addr, count)) + bytes(min(count, PAGE)), 1)
+                        change = bytes(m.ChangeHead(addr, count)) + bytes(min(count, PAGE))
+                        guest.pages.tell(m.Poke(m.PokeKind.STORES, change), 1)
                     elif way == 3:
                         size = rng.choice((1, 100, PAGE, PAGE, 2 * PAGE))
-                        guest.pages.send("Poke", bytes(m.ChangeHead(page, size)) + rng.randbytes(size), 1)
+                        change = bytes(m.ChangeHead(page, size)) + rng.randbytes(size)
+                        guest.pages.tell(m.Poke(rng.choice((m.PokeKind.STORES, m.PokeKind.ORIGINALS)), change), 1)
                     elif way < 6:
                         size = rng.choice((0, 1, count, PAGE, (1 << 64) - 1))
                         guest.pages.tell(m.Peek(addr, size), 1)

@@ -34,6 +34,8 @@ add("access/updates", "Threads, processes on two nodes and signals lose no updat
     partial(parts, ["counters", "signals"]), unequal=True, slow=True)
 add("access/instructions", "Instructions have the same effect on memory at home as on private memory",
     partial(parts, ["instructions"]), unequal=True, slow=True, debug=True)
+add("access/buffers", "Large transfers leave the memory of other threads intact, and mapped stores are seen",
+    partial(parts, ["observer", "buffers", "futexes"]), unequal=True, slow=True, debug=True)
 add("access/stops", "Job control stops a process whose threads wait for each other's changes of the layout",
     partial(parts, ["stops"]), unequal=True, slow=True, debug=True)
 
@@ -42,4 +44,5 @@ add("access/stops", "Job control stops a process whose threads wait for each oth
 def programs(cluster):
     """multiprocessing.Pool and SQLite's WAL mode work in a job that is larger than its home."""
     output = run_large(cluster, ["python3", "-c", program_text("resources/pool_and_wal.py")])
-    expect("output", f"workers on {SERVER} sum 45.0\nreader 10\nok\nparent on {SERVER}\n", output, HOME)
+    expected = [f"workers on {SERVER} sum 45.0", "large buffers True True", "reader 10", "ok", f"parent on {SERVER}"]
+    expect("output", expected, output.splitlines(), HOME)

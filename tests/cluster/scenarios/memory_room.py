@@ -11,7 +11,7 @@ from clustertest.failed import expect
 from clustertest.patience import LONG, until
 from clustertest.scenario import add, scenario
 from fixtures.balance import watch, why
-from fixtures.members import switched
+from fixtures.members import log_says, switched
 from fixtures.room import (
     DESKTOP,
     HOME,
@@ -82,6 +82,7 @@ def too_large(cluster):
             job.check("the migration home", ["failed", "not enough memory", "0"],
                       [record.get(key) for key in ("result", "reason", "pages")])
             job.check("a call that needs home", "ENOMEM", job.ask("mlock"))
+            job.check("the refused call", "mlock()", why(job.process)[0].get("refused_away"))
             with clearing(cluster, SERVER, "expel"):
                 await_nowhere(cluster, job)
                 expect_unmoved(job)
@@ -89,6 +90,23 @@ def too_large(cluster):
         job.run("free")
         job.retry("mlock", "ok")
         job.finish()
+
+
+def needs_home(kind, name, cluster):
+    home = cluster[HOME]
+    lines = len(cluster.log(HOME).splitlines())
+    with large_guest(cluster) as job:
+        job.run(f"need-home {kind}")
+        home.until(f"/proc/{job.process.pid}/why", f"waits_for_home: {name}", LONG)
+        log_says(cluster, HOME, f"process {job.process.pid} .* cannot return home, so its {name}.* waits", lines)
+        job.run("verify", "free", "join")
+        job.expect_on(HOME)
+        job.finish()
+
+
+for kind, name in (("call", "futex_wake"), ("instruction", "instruction at 0x")):
+    add(f"memory-room/waits/{kind}", f"A thread whose {kind} needs home is named, and continues once it fits there",
+        partial(needs_home, kind, name), unequal=True, slow=True, debug=True)
 
 
 @scenario("memory-room/drain", unequal=True, slow=True)

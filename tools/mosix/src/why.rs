@@ -46,6 +46,12 @@ pub struct Account {
     /// That memory exceeds the limit of the process's control group at home.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub exceeds_cgroup: bool,
+    /// The latest call that has failed because it needs the home node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused_away: Option<String>,
+    /// The call or instruction for which a thread waits to return home.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for_home: Option<String>,
     /// The last decisions, newest first.
     pub decided: Vec<Decision>,
 }
@@ -98,6 +104,8 @@ impl Account {
                 "cache_off" => account.cache_off = Some(value.to_string()),
                 "exceeds_cgroup" => account.exceeds_cgroup = value == "1",
                 "too_large_for_home" => account.too_large_for_home = value.parse().ok(),
+                "refused_away" => account.refused_away = Some(value.to_string()),
+                "waits_for_home" => account.waits_for_home = Some(value.to_string()),
                 "decided" => account.decided.extend(Decision::parse(value)),
                 _ => {}
             }

@@ -117,6 +117,8 @@ const explain = async (process, table, decisions) => {
   if (why.too_large_for_home) {
     table.append(...facts([["Too large for home", bytes(why.too_large_for_home)]]));
   }
+  if (why.refused_away) table.append(...facts([["Failed, needs home", why.refused_away]]));
+  if (why.waits_for_home) table.append(...facts([["Waiting, needs home", why.waits_for_home]]));
   const items = (/** @type {Decision[]} */ (why.decided ?? [])).map((it) =>
     element(
       "li",

@@ -6,8 +6,10 @@ import sqlite3
 import subprocess
 import sys
 from contextlib import closing
+from multiprocessing.shared_memory import SharedMemory
 from pathlib import Path
 
+DATA = bytes(range(256)) * (2 << 12)
 READER = "import sqlite3; print(*sqlite3.connect('db').execute('select sum(n) from t').fetchone())"
 
 
@@ -29,6 +31,14 @@ context = multiprocessing.get_context("fork")
 total = context.Value("d", 0)
 with context.Pool(2) as pool:
     print("workers on", *set(pool.map(task, range(10))), "sum", total.value)
+    # The pool's threads are running, and no single message carries this much.
+    block = SharedMemory(create=True, size=len(DATA))
+    Path("data").write_bytes(DATA)
+    with open("data", "rb", buffering=0) as file:
+        file.readinto(block.buf)
+    print("large buffers", Path("data").read_bytes() == DATA, block.buf[-256:] == DATA[-256:])
+    block.close()
+    block.unlink()
 
 with closing(sqlite3.connect("db", isolation_level=None)) as database:
     database.execute("pragma journal_mode = wal")

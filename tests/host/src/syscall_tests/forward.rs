@@ -3,7 +3,12 @@
 //! A forwarded call from end to end, without a link and without a kernel.
 
 use super::space::Space;
-use crate::syscall::{Args, Plan, Request, execute::WINDOW, marshal::Fallback};
+use crate::syscall::{
+    Args, Plan, Request,
+    execute::WINDOW,
+    marshal::{Fallback, each_range},
+    table::number,
+};
 
 /// Where the deputy's window is.
 pub(super) const BASE: u64 = 0x7000_0000_0000;
@@ -60,4 +65,23 @@ pub(super) fn same(nr: u64, args: &Args, guest: &Space, native: Native) -> i64 {
     assert_eq!(forward(nr, args, &mut there, native), Ok(expected));
     assert_eq!(there, here);
     expected
+}
+
+#[test]
+fn the_ranges_of_a_call_are_found_beyond_the_size_of_a_request() {
+    let vector = [0x10_0000, 3 << 20, 0x7000_0000, 5 << 30].map(u64::to_le_bytes);
+    let guest = Space::default().map(0x1000, &vector.concat());
+    let (nr, args) = (number("readv").into(), [3, 0x1000, 2, 0, 0, 0]);
+    assert_eq!(request(nr, &args, &guest), Err(Fallback::TooLarge));
+    let mut ranges = Vec::new();
+    let walked = each_range(nr, &args, &guest, |start, len| {
+        ranges.push((start, len));
+        Ok(())
+    });
+    assert_eq!(walked, Ok(()));
+    ranges.retain(|(start, _)| *start > 0x2000);
+    assert_eq!(
+        ranges,
+        [(0x10_0000, 3 << 20), (0x7000_0000, u32::MAX.into())]
+    );
 }

@@ -64,7 +64,7 @@ fn a_message_ends_with_a_whole_change() {
     let understood: Vec<usize> = (0..=whole.len())
         .filter(|len| decode(Kind::Poke, &whole[..*len]).is_ok())
         .collect();
-    assert_eq!(understood, [0, 16, whole.len()]);
+    assert_eq!(understood, [4, 20, whole.len()]);
 }
 
 /// A page of few values: many bytes happen to be the same.

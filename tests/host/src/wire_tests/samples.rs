@@ -39,12 +39,12 @@ use crate::wire::{
     },
     journal::{Journal, Writes},
     life::{
-        Evict, Fault, Forked, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall, Resume, Signal,
-        Stale, Usage,
+        Evict, Fault, Forked, HomeNeed, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall,
+        Resume, Signal, Stale, Usage,
     },
     pages::{
         Bytes, CancelMemory, Done, EvictRefused, Fetch, FetchFile, FetchShared, FileRef, NoPage,
-        NoPageCause, Pages, Peek, Poke, SetClocks, Terminate, UsageRequest, Zeros,
+        NoPageCause, Pages, Peek, Poke, PokeKind, SetClocks, Terminate, UsageRequest, Zeros,
     },
     prepare::{
         Abort, Allocate, Clock, ClockRequest, Commit, Committed, EarlyJoin, Join, Prepare,
@@ -322,6 +322,8 @@ fn recall(kind: Kind) -> Vec<u8> {
         Kind::Quiesced => encode(&Quiesced {
             why: Reason::Memory.into(),
             cpu_ns: 5,
+            need: HomeNeed::Call,
+            needed_for: 202,
         }),
         Kind::Stale => encode(&Stale {
             start: 0x7fff_0000_1000,
@@ -478,6 +480,7 @@ fn memory_and_files(kind: Kind) -> Vec<u8> {
             put(0x1235, b"more", &mut bytes).unwrap();
             put(0x2fff, b"!", &mut bytes).unwrap();
             encode(&Poke {
+                kind: PokeKind::Originals,
                 changes: Changes::new(&bytes.0).unwrap(),
             })
         }

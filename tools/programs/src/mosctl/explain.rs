@@ -118,6 +118,7 @@ impl Why {
                      bring and drain leave it where it is until {remedy}"
                 );
             }
+            text.push_str(&unmet_needs(account));
             if let Some(word) = &account.cache_off {
                 let _ =
                     writeln!(text, "the name cache is off: {} ({word})", why::cache_obstacle(word));
@@ -164,6 +165,22 @@ impl Why {
         }
         if table.is_empty() { Table::new(&[]) } else { table }
     }
+}
+
+/// Returns the lines about what a process that cannot return needs its home node for.
+fn unmet_needs(account: &Account) -> String {
+    let refused = account.refused_away.iter().map(|call| {
+        format!("its call of {call} has failed with ENOMEM, because it works only at home\n")
+    });
+    let awaited = account
+        .waits_for_home
+        .iter()
+        .map(|need| format!("a thread is waiting, because its {need} works only at home\n"));
+    let lines: String = refused.chain(awaited).collect();
+    if lines.is_empty() {
+        return lines;
+    }
+    lines + "  make room on the home node, or start the job from a node with enough memory\n"
 }
 
 /// Describes the share of forwarded system calls and their cost, if the kernel reports them.
