@@ -38,7 +38,7 @@ use kernel::{
 static MIGRATIONS: LineLimit = LineLimit::new("migration", 1000);
 static KILLS: LineLimit = LineLimit::new("kill", 5000);
 static RESTARTS: LineLimit = LineLimit::new("restart", 100);
-static NEEDS: LineLimit = LineLimit::new("return", 100);
+static NEEDS: LineLimit = LineLimit::new("shortage", 100);
 
 const MINUTE_NS: i64 = 60 * NSEC_PER_SEC;
 
@@ -123,6 +123,14 @@ pub(super) fn unmet_need(task: &Task, effect: fmt::Arguments<'_>) {
     if NEEDS.has_room() {
         let (pid, name) = (task.tgid(), Name(sys::task::comm(task)));
         pr_warn!("process {pid} ({name}) cannot return home, so its {effect}\n");
+    }
+}
+
+/// Warns that a process has outgrown its home node, and waits for one with `declared` bytes.
+pub(super) fn awaits_room(task: &Task, declared: u64) {
+    if NEEDS.has_room() {
+        let (pid, name, mib) = (task.tgid(), Name(sys::task::comm(task)), declared >> 20);
+        pr_warn!("process {pid} ({name}) waits for a node with the {mib} MiB of its job\n");
     }
 }
 

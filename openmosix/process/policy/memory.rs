@@ -11,10 +11,16 @@ use crate::{
         self,
         settings::BalancePolicy, //
     },
-    process::Process,
+    process::{
+        log,
+        Process, //
+    },
     room,
     sys::{
-        machine::now_ms,
+        machine::{
+            self,
+            now_ms, //
+        },
         mm::AddressSpace, //
     },
 };
@@ -62,7 +68,8 @@ impl Process {
     }
 
     /// Asks the balancer to move the current process, which lacks memory at home. Returns whether
-    /// the process should wait for that.
+    /// the process should wait for that. A job that has declared more memory than this node has was
+    /// never meant to run here, and waits until a node has room.
     pub(crate) fn request_escape(&self) -> bool {
         let size = AddressSpace::current().map_or(0, |mm| mm.resident());
         let is_balanced =
@@ -70,14 +77,22 @@ impl Process {
         if !is_balanced || size < cluster::memory().reserve() {
             return false;
         }
-        let now_ms = now_ms();
-        let placing = &mut self.inner.lock().placing;
+        let (now_ms, declared) = (now_ms(), self.resources().bytes);
+        let mut inner = self.inner.lock();
+        let placing = &mut inner.placing;
         let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < SHORTAGE_GAP_MS;
         if placing.eviction.filter(is_recent).is_none() {
-            placing.escape = None;
+            (placing.escape, placing.awaits_room) = (None, false);
         }
         placing.push(Why::Oom, now_ms);
         let escape = placing.escape.get_or_insert(Push::new(Why::Oom, now_ms));
-        !escape.has_failed(now_ms)
+        let has_failed = escape.has_failed(now_ms);
+        let awaits_room = has_failed && declared > machine::memory();
+        let is_news = awaits_room && !core::mem::replace(&mut placing.awaits_room, true);
+        drop(inner);
+        if is_news {
+            log::awaits_room(&self.leader(), declared);
+        }
+        !has_failed || awaits_room
     }
 }

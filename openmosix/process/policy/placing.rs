@@ -169,6 +169,8 @@ pub(in crate::process) struct Placing {
     evicted_bytes: u64,
     /// The attempt to leave a home node that is out of memory.
     pub(super) escape: Option<Push>,
+    /// That attempt has failed, and the log says that the process keeps waiting.
+    pub(super) awaits_room: bool,
     /// The balancer's move that is requested or in progress.
     pub(in crate::process) decision: Option<PlannedMove>,
     /// The process has exited, so no thread would carry out a request.

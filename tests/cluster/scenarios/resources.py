@@ -13,10 +13,13 @@ from fixtures.room import (
     HOME,
     SERVER,
     SERVER_CPUS,
+    TRANSFER,
     affinities,
     blocked,
     clearing,
     launched,
+    more_than,
+    oom_kills,
     slice_limit,
     started,
 )
@@ -116,6 +119,24 @@ def expelled(cluster):
             expect_four_cpus(job)
             expect_binding(job)
             job.finish()
+
+
+@scenario("resources/outgrown", unequal=True, slow=True, debug=True)
+def outgrown(cluster):
+    """A job that was expelled to its small home and outgrows it waits until its server is back."""
+    home = cluster[HOME]
+    lines = len(cluster.log(HOME).splitlines())
+    with (oom_kills(cluster), blocked(cluster, DESKTOP), started(cluster, *WHOLE_SERVER) as job,
+          switched(home, balance="on")):
+        with clearing(cluster, SERVER, "expel"):
+            job.await_on(HOME)
+            job.send(f"malloc {more_than(home)}")
+            until(lambda: "home does not log the wait",
+                  lambda: "waits for a node with the 1024 MiB" in "".join(cluster.log(HOME).splitlines()[lines:]),
+                  TRANSFER)
+        job.check("the allocation", "ok", job.reply())
+        job.expect_on(SERVER)
+        job.finish()
 
 
 @scenario("resources/errors", unequal=True, slow=True, debug=True)
