@@ -21,6 +21,9 @@ use kernel::prelude::*;
 /// Milliseconds between two attempts while memory is short.
 const AGAIN_MS: u32 = 10;
 
+/// Milliseconds after which [`during_brief_shortage`] gives up.
+const BRIEF_MS: u32 = 20_000;
+
 /// Repeats `attempt` every `period_ms` while it fails with an error that `is_transient`. Returns
 /// its last result after the deadline, and `EINTR` if the task is killed between two attempts.
 pub(crate) fn on_error<T>(
@@ -38,6 +41,11 @@ pub(crate) fn on_error<T>(
 /// Like [`on_enomem`] without a deadline, for an operation that no peer times out.
 pub(crate) fn during_shortage<T>(attempt: impl FnMut() -> Result<T>) -> Result<T> {
     on_enomem(Deadline::NEVER, attempt)
+}
+
+/// Like [`during_shortage`], for an operation whose `ENOMEM` may be permanent.
+pub(crate) fn during_brief_shortage<T>(attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    on_enomem(Deadline::ms(BRIEF_MS), attempt)
 }
 
 /// Tries until it is not memory that lacks. A failed try must have changed nothing that the next one would miss.

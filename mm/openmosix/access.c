@@ -265,6 +265,9 @@ static int __copy_own(struct vm_area_struct *vma, unsigned long addr, void *data
 		return 1;
 	}
 	if (held.page) {
+		/* Undo MADV_FREE: a call at home may store the same bytes, which are not sent back. */
+		if (PageAnon(held.page) && !folio_test_swapcache(page_folio(held.page)))
+			folio_set_dirty(page_folio(held.page));
 		memcpy(data, page_address(held.page), PAGE_SIZE);
 		put_page(held.page);
 		return 1;
@@ -488,15 +491,18 @@ int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data)
  * @addr: address
  * @data: @len bytes
  * @len: number of bytes; must not cross a page boundary
+ * @skips_zeros: leave the bytes alone for which @data has a zero
  *
  * Return: 0, -EFAULT if there is no such page, -ENOMEM.
  */
-int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *data, size_t len)
+int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const u8 *data, size_t len,
+			 bool skips_zeros)
 {
 	struct vm_area_struct *vma;
 	struct page *page;
 	int locked = 1;
 	long ret;
+	u8 *to;
 
 	mmap_read_lock(mm);
 	vma = vma_lookup(mm, addr);
@@ -513,7 +519,12 @@ int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *d
 		mmap_read_unlock(mm);
 	if (ret)
 		return ret == -ENOMEM ? -ENOMEM : -EFAULT;
-	memcpy(page_address(page) + offset_in_page(addr), data, len);
+	to = page_address(page) + offset_in_page(addr);
+	if (!skips_zeros)
+		memcpy(to, data, len);
+	for (size_t i = 0; skips_zeros && i < len; i++)
+		if (data[i])
+			WRITE_ONCE(to[i], data[i]);
 	set_page_dirty_lock(page);
 	put_page(page);
 	return 0;

@@ -310,10 +310,10 @@ int openmosix_put_page(struct mm_struct *mm, unsigned long addr, const void *dat
 }
 
 /**
- * openmosix_supply_page - give a guest a private copy of a file page, unless it has one
+ * openmosix_supply_page - give a guest a private page, unless it has one
  * @mm: address space of the guest, whose threads may be running
  * @addr: page-aligned address
- * @data: the content of the file
+ * @data: a page of bytes
  *
  * Return: 0, -EFAULT without a private mapping, or -ENOMEM.
  */

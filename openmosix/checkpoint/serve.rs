@@ -66,7 +66,8 @@ use crate::{
         image::ImageEnd,
         pages::{
             Done,
-            FetchShared, //
+            FetchShared,
+            PokeKind, //
         },
         Kind,
         Records, //
@@ -251,11 +252,11 @@ impl<'a> FrozenProcess<'a> {
         for (addr, data) in wire::pages::addresses(addr, count).zip(pages.iter()) {
             changes::put(addr, data, &mut Growing(&mut encoded)).map_err(|_| ENOMEM)?;
             if encoded.len() >= STORE_BYTES {
-                deputy.pages().change(&encoded)?;
+                deputy.pages().poke(&encoded, PokeKind::Stores)?;
                 encoded.clear();
             }
         }
-        deputy.pages().change(&encoded)
+        deputy.pages().poke(&encoded, PokeKind::Stores)
     }
 
     /// Returns the deputy if the guest has the current contents of the mapping at `addr`.

@@ -87,7 +87,7 @@ impl Deputy {
             true => Some(AccessFlag::NeedsHome),
             false => {
                 self.robust_futexes.track(self.mm(), access.robust_futex)?;
-                process.calls().add_forwarded(len + access.data.len());
+                process.calls().add_access(len + access.data.len());
                 self.perform(&access, &mut data, &mut done).err()
             }
         };

@@ -10,6 +10,7 @@
 //! share one list, which each of them flushes before and after a call that uses copies. A call that
 //! still needs a page faults it in again.
 
+mod outbox;
 mod shared;
 
 use super::{
@@ -17,7 +18,6 @@ use super::{
     Deputy, //
 };
 use crate::{
-    error::Growing,
     limits::PEER_TIMEOUT_MS,
     link::{
         stream::Frame,
@@ -37,14 +37,11 @@ use crate::{
             RUN, //
         }, //
     },
-    wire::{
-        changes,
-        pages::{
-            addresses,
-            Pages, //
-        },
-        BULK, //
-    }, //
+    wire::pages::{
+        addresses,
+        Pages,
+        PokeKind, //
+    },
 };
 use kernel::{
     alloc::{
@@ -53,6 +50,8 @@ use kernel::{
     },
     prelude::*, //
 };
+use outbox::ChangeOutbox;
+pub(super) use shared::CopyUse;
 use shared::SharedCalls;
 
 /// The maximum number of copied pages, not counting pinned ones. A flush keeps half of them,
@@ -76,6 +75,8 @@ enum Original {
     Own(Frame),
     /// File pages to which the process has not written.
     File(KVVec<u8>),
+    /// One such page to which the call writes. It becomes private even if no byte changes.
+    WrittenFile(KVVec<u8>),
     /// Anonymous pages that the process has not touched.
     Zeros,
 }
@@ -102,7 +103,7 @@ impl CopiedRun {
         let from = addr.wrapping_sub(self.start) as usize;
         match &self.original {
             Original::Own(frame) => page_at(frame.read::<Pages<'_>>()?.content(), from),
-            Original::File(bytes) => page_at(bytes, from),
+            Original::File(bytes) | Original::WrittenFile(bytes) => page_at(bytes, from),
             Original::Zeros => Ok(&ZEROS),
         }
     }
@@ -152,21 +153,27 @@ impl Deputy {
         if fault.is_retry() && self.pages.copies.lock().missing == Some(addr) {
             return REFUSED;
         }
+        let is_write = fault.user_fault().is_write;
         let Some(retry) = fault.unlock() else {
             return REFUSED;
         };
-        self.fault_in(addr);
+        self.note_copy_use();
+        self.fault_in(addr, is_write);
         retry.result()
     }
 
     /// Fetches the pages of a range that a system call of the deputy needs. Called without locks.
     pub(crate) fn prefault_range(&self, addr: u64, len: u64) {
+        // The copies of another thread's call may be out of date.
+        if let Some(Err(error)) = self.note_copy_use().then(|| self.flush_copies()) {
+            return self.kill_after(error);
+        }
         let start = addr & !(PAGE as u64 - 1);
         let count = (addr - start).saturating_add(len).div_ceil(PAGE as u64) as usize;
         for page in addresses(start, count) {
             // The call itself reports unmapped addresses.
             if self.mm().own_room(page) > 0 && !self.is_present(page) {
-                self.fault_in(page);
+                self.fault_in(page, false);
             }
         }
     }
@@ -185,8 +192,8 @@ impl Deputy {
 
     /// Fetches a page that a system call needs. Called without locks.
     #[inline(never)]
-    fn fault_in(&self, addr: u64) {
-        match self.copy_run(addr) {
+    fn fault_in(&self, addr: u64, is_write: bool) {
+        match self.copy_run(addr, is_write) {
             Ok(()) => {}
             // The call fails, as it would without migration.
             Err(error) if error == EFAULT => self.pages.copies.lock().missing = Some(addr),
@@ -196,7 +203,7 @@ impl Deputy {
     }
 
     /// Copies the page at `addr`, with readahead if the access is sequential.
-    fn copy_run(&self, addr: u64) -> Result {
+    fn copy_run(&self, addr: u64, is_write: bool) -> Result {
         let _copying = self.pages.copying.enter(Wait::Killable, Deadline::NEVER)?;
         if self.is_present(addr) {
             // Another deputy has fetched the page meanwhile.
@@ -212,7 +219,7 @@ impl Deputy {
         let run = match self.pages.copy(deadline, addr, wanted)? {
             FetchReply::Content(frame) => self.install_guest_pages(deadline, addr, frame)?,
             FetchReply::Nothing(count) => {
-                self.install_clean_pages(deadline, addr, count.min(wanted))?
+                self.install_clean_pages(deadline, addr, count.min(wanted), is_write)?
             }
         };
         let mut copies = self.pages.copies.lock();
@@ -251,6 +258,7 @@ impl Deputy {
         deadline: Deadline,
         addr: u64,
         count: usize,
+        is_write: bool,
     ) -> Result<CopiedRun> {
         let mut file = KVVec::new();
         let mut page = retry::on_enomem(deadline, || {
@@ -268,11 +276,15 @@ impl Deputy {
             }
             retry::on_enomem(deadline, || self.mm().put(at, room))?;
             put += 1;
+            // Only its fault shows that the call writes to a page.
+            if is_write && !file.is_empty() {
+                break;
+            }
         }
-        let original = if file.is_empty() {
-            Original::Zeros
-        } else {
-            Original::File(file)
+        let original = match (file.is_empty(), is_write) {
+            (true, _) => Original::Zeros,
+            (false, false) => Original::File(file),
+            (false, true) => Original::WrittenFile(file),
         };
         Ok(CopiedRun {
             start: addr,
@@ -308,15 +320,16 @@ impl Deputy {
         Ok(())
     }
 
-    /// Flushes the copies before or after a call, unless another thread's call is using them. That
-    /// one would make no progress if it lost them all the time.
+    /// Flushes the copies before or after a call, unless only another thread's call is using them.
+    /// That one would make no progress if it lost them all the time.
     pub(super) fn flush_unused_copies(&self, process: &Process) -> Result {
         let is_shared = !self.is_alone(process);
+        let has_used = core::mem::take(&mut self.state.lock().copy_use) != CopyUse::None;
         let mut copies = self.pages.copies.lock();
         let is_in_use = copies.calls.count > 0;
         copies.calls.is_shared = is_shared || is_in_use;
         drop(copies);
-        match is_in_use {
+        match is_in_use && !has_used {
             true => Ok(()),
             false => self.flush_copies(),
         }
@@ -341,24 +354,21 @@ impl Deputy {
         let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         let mut page = retry::on_enomem(deadline, || Ok(KVVec::from_elem(0u8, PAGE, GFP_KERNEL)?))?;
         let room: &mut Page = page.first_chunk_mut().ok_or(EINVAL)?;
-        self.flush_held(room)?;
-        let mut changed = KVVec::new();
+        let mut outbox = ChangeOutbox::new(&self.pages);
+        self.flush_held(room, &mut outbox)?;
         for run in copies {
-            for addr in run.addresses() {
-                self.flush_page(run, addr, room, &mut changed)?;
-                self.send_if_full(&mut changed)?;
-            }
+            (run.addresses()).try_for_each(|addr| self.flush_page(run, addr, room, &mut outbox))?;
         }
-        self.pages.change(&changed)
+        outbox.send()
     }
 
-    /// Removes one copy, and appends its changes to `changed`. `room` is a buffer.
+    /// Removes one copy, and adds its changes to `outbox`. `room` is a buffer.
     fn flush_page(
         &self,
         run: &CopiedRun,
         addr: u64,
         room: &mut Page,
-        changed: &mut KVVec<u8>,
+        outbox: &mut ChangeOutbox<'_>,
     ) -> Result {
         let deadline = Deadline::ms(PEER_TIMEOUT_MS);
         let (content, held) = retry::on_enomem(deadline, || self.mm().take(addr, room))?;
@@ -366,26 +376,19 @@ impl Deputy {
             return Ok(());
         }
         let old = run.original_at(addr)?;
-        let is_of_file = matches!(run.original, Original::File(_));
-        if self.pages.copies.lock().calls.is_shared || matches!(run.original, Original::Own(_)) {
-            self.add_changes(addr, (old, room), is_of_file, changed)?;
-        } else if old != room {
+        let is_shared = self.pages.copies.lock().calls.is_shared;
+        match run.original {
+            Original::Own(_) => outbox.add_changes(addr, old, room)?,
+            Original::File(_) | Original::Zeros if old == room => {}
             // The guest does not have this page, so send all of it.
-            let len = changed.len();
-            retry::on_enomem(deadline, || {
-                changed.truncate(len);
-                Ok(changes::put(addr, room, &mut Growing(changed))?)
-            })?;
+            _ if !is_shared => outbox.add_page(PokeKind::Stores, addr, room)?,
+            Original::Zeros => outbox.add_page(PokeKind::OverZeros, addr, room)?,
+            Original::File(_) | Original::WrittenFile(_) => {
+                outbox.add_page(PokeKind::Originals, addr, old)?;
+                outbox.add_changes(addr, old, room)?;
+            }
         }
+        let is_of_file = matches!(run.original, Original::File(_));
         held.map_or(Ok(()), |page| self.hold(addr, page, room, is_of_file))
-    }
-
-    /// Sends `changed` if the changes of another page might not fit into the same message.
-    fn send_if_full(&self, changed: &mut KVVec<u8>) -> Result {
-        if changed.len() > BULK - changes::MOST {
-            self.pages.change(changed)?;
-            changed.clear();
-        }
-        Ok(())
     }
 }

@@ -309,12 +309,7 @@ impl PageStream {
     }
 
     /// Applies encoded [`Changes`] to the guest's memory.
-    pub(crate) fn change(&self, changes: &[u8]) -> Result {
-        self.poke(changes, pages::PokeKind::Stores)
-    }
-
-    /// Like [`Self::change`], for changes of any `kind`.
-    pub(super) fn poke(&self, changes: &[u8], kind: pages::PokeKind) -> Result {
+    pub(crate) fn poke(&self, changes: &[u8], kind: pages::PokeKind) -> Result {
         if changes.is_empty() {
             return Ok(());
         }

@@ -141,7 +141,7 @@ fn is_anonymous(mm: &AddressSpace, start: u64, len: u64) -> bool {
 
 /// Installs or removes the guard regions that home has installed or removed.
 fn mirror_guards(nr: u32, args: &Args) -> Result {
-    retry::during_shortage(|| {
+    retry::during_brief_shortage(|| {
         // The arguments are valid, so only a lack of memory or a race with faults is left.
         (cpu::call(nr, args) == 0).then_some(()).ok_or(ENOMEM)
     })

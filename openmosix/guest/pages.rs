@@ -338,6 +338,7 @@ fn poke(
     for (addr, data) in poke.changes.iter() {
         let apply = || match poke.kind {
             pages::PokeKind::Originals => memory.supply(addr, data),
+            pages::PokeKind::OverZeros => change_zeros(memory, addr, data),
             pages::PokeKind::Stores => change(memory, addr, data, page),
         };
         match retry_on_enomem(stream, deadline, apply) {
@@ -348,6 +349,13 @@ fn poke(
         len += data.len() as u64;
     }
     stream.send(frame.seq(), &pages::Done { len })
+}
+
+/// Writes the non-zero bytes of a page. A work item cannot fault in a page that is missing.
+fn change_zeros(memory: &AddressSpace, addr: u64, data: &[u8]) -> Result {
+    memory.supply(addr, data)?;
+    // A thread may have had the page first.
+    memory.patch_nonzero(addr, data)
 }
 
 /// Writes `data`, which lies within one page.
@@ -364,13 +372,15 @@ fn change(memory: &AddressSpace, addr: u64, data: &[u8], page: &mut [u8; PAGE]) 
     }
     let start = addr & !(PAGE as u64 - 1);
     match memory.patch(addr, data) {
-        Err(error) if error == EFAULT && memory.peek(start, page)? == PageContent::None => {
-            // The kernel has just reclaimed the page after `MADV_FREE`.
+        Err(error) if error == EFAULT => {
+            // The page is still zero, or the kernel has just reclaimed it.
             page.fill(0);
             let from = (addr - start) as usize;
             let part = page.get_mut(from..from + data.len()).ok_or(EINVAL)?;
             part.copy_from_slice(data);
-            memory.put(start, page)
+            memory.supply(start, page)?;
+            // A thread may have had the page first.
+            memory.patch(addr, data)
         }
         patched => patched,
     }

@@ -40,7 +40,7 @@ impl fmt::Display for UnmetNeed {
 pub(super) struct UnmetNeeds {
     /// The latest call that has failed.
     refused: Option<UnmetNeed>,
-    /// What a thread has last waited for, and when.
+    /// The latest need for which a thread has waited, and the time.
     awaited: Option<(UnmetNeed, u64)>,
     /// The number of migrations at that time.
     migrations: u64,

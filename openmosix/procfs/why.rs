@@ -103,6 +103,9 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
         seq_print!(to, "calls_forwarded: {}\n", calls.forwarded);
         seq_print!(to, "calls_overhead_us: {}\n", calls.overhead_us);
     }
+    if let Some(count @ 1..) = process.map(|process| process.calls().accesses()) {
+        seq_print!(to, "accesses_at_home: {}\n", count);
+    }
     if let Some(name) = process.and_then(|process| process.calls().obstacle().name()) {
         seq_print!(to, "cache_off: {}\n", name);
     }

@@ -127,6 +127,11 @@ pub fn describe(nr: u64, args: &Args) -> Option<&'static [Param]> {
     if discards(call, args) {
         return None;
     }
+    buffers(nr, args)
+}
+
+/// Like [`describe`], but includes a buffer that the call may leave untouched.
+fn buffers(nr: u64, args: &Args) -> Option<&'static [Param]> {
     entry(nr)?.shape.params(args)
 }
 
@@ -142,8 +147,8 @@ pub fn may_touch(nr: u64, args: &Args) -> bool {
 
 /// Returns whether a call fails with `ENOMEM` if it needs home and the process cannot return.
 ///
-/// Programs expect that of calls which acquire resources or use optional features. They would abort
-/// if any other call failed, so that one waits.
+/// Programs expect that of calls which acquire resources or use optional features, as those without a
+/// description do. They would abort if any other call failed, so that one waits.
 pub fn is_refusable(nr: u32, args: &Args) -> bool {
     use Special::*;
 
@@ -156,6 +161,7 @@ pub fn is_refusable(nr: u32, args: &Args) -> bool {
                 Mmap | Munmap | Mprotect | Mremap | Madvise | Mincore
             )
         }
+        (_, Route::Home) => buffers(nr.into(), args).is_none(),
         _ => false,
     }
 }

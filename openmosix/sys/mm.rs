@@ -270,6 +270,15 @@ impl AddressSpace {
 
     /// Overwrites part of an existing page. `data` must not cross a page boundary.
     pub(crate) fn patch(&self, addr: u64, data: &[u8]) -> Result {
+        self.store(addr, data, false)
+    }
+
+    /// Like [`Self::patch`], but leaves the bytes alone for which `data` has a zero.
+    pub(crate) fn patch_nonzero(&self, addr: u64, data: &[u8]) -> Result {
+        self.store(addr, data, true)
+    }
+
+    fn store(&self, addr: u64, data: &[u8], skips_zeros: bool) -> Result {
         if data.len() > PAGE - addr as usize % PAGE {
             return Err(EINVAL);
         }
@@ -278,8 +287,9 @@ impl AddressSpace {
             bindings::openmosix_patch_page(
                 self.0.as_ptr(),
                 addr as usize,
-                data.as_ptr().cast(),
+                data.as_ptr(),
                 data.len(),
+                skips_zeros,
             )
         })
     }

@@ -15,6 +15,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <setjmp.h>
+#include <spawn.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -417,7 +418,9 @@ static void read_beside_thread(int fd, uint8_t *area, const uint8_t *expected, c
 	expect(pread(fd, area + SLOT, LARGE, 0) == LARGE, "%s", strerror(errno));
 	is_done = true;
 	pthread_join(thread, NULL);
-	expect(!memcmp(area + SLOT, expected, LARGE), "the data differs");
+	for (size_t at = 0; at < LARGE; at++)
+		expect(area[SLOT + at] == expected[at], "byte %zu is %d, not %d, with flags %#x before '%s'",
+		       at, area[SLOT + at], expected[at], fcntl(fd, F_GETFL), behind);
 	expect(!strcmp((char *)area + SLOT + LARGE, behind), "the bytes behind the buffer differ");
 	expect(*neighbour == neighbour_count, "%lu of %lu updates", *neighbour, neighbour_count);
 	must(munmap(area, SLOT + LARGE));
@@ -467,6 +470,58 @@ static void buffers(void)
 	expect(pread(fd, large, LARGE, 0) == LARGE, "%s", strerror(errno));
 	expect(large[LARGE - 1] == data[LARGE - 1], "the last byte differs");
 	must(munmap(large, LARGE));
+}
+
+/* A read counts as a store even where the buffer has had the same bytes. */
+static void same_bytes(void)
+{
+	static uint8_t data[LARGE];
+	int fd = must(open("same", O_RDWR | O_CREAT, 0600));
+	uint8_t *lazy = map_private(-1), *mapped = map_private(fd);
+
+	fill(data, LARGE, 2);
+	expect(write(fd, data, LARGE) == LARGE, "%s", strerror(errno));
+	memcpy(lazy, data, LARGE);
+	must(madvise(lazy, LARGE, MADV_FREE));
+	expect(pread(fd, lazy, LARGE, 0) == LARGE, "%s", strerror(errno));
+	must(madvise(lazy, LARGE, MADV_PAGEOUT));
+	expect(!memcmp(lazy, data, LARGE), "pages that were read into have been freed");
+	expect(pread(fd, mapped, LARGE, 0) == LARGE, "%s", strerror(errno));
+	expect(pwrite(fd, "later", 5, PAGE) == 5, "%s", strerror(errno));
+	expect(!memcmp(mapped, data, LARGE), "pages that were read into follow the file");
+	must(munmap(mapped, SLOT + LARGE));
+}
+
+static void *read_pipe(void *fd)
+{
+	expect(read(*(int *)fd, map_private(-1), LARGE) == 1, "%s", strerror(errno));
+	return NULL;
+}
+
+/* While one thread waits in a call that uses copies, those of the other threads do not linger. */
+static void leftovers(void)
+{
+	int self = must(open("/proc/self/mem", O_RDWR)), ends[2], status;
+	int fd = must(open("moved", O_RDWR | O_CREAT, 0600));
+	char *text = map_private(-1), *argv[14] = { "/bin/true" }, *moved, last = 0;
+	pthread_t thread;
+	pid_t child;
+
+	must(pipe(ends));
+	expect(!pthread_create(&thread, NULL, read_pipe, ends), "no thread");
+	for (char i = 1; i < 6; i++) {
+		expect(pwrite(self, &i, 1, (uintptr_t)text) == 1, "%s", strerror(errno));
+		expect(*(volatile char *)text == i, "the store of round %d is late", i);
+	}
+	for (int i = 0; i < 12; i++)
+		argv[i + 1] = memset(text + i * 25 * PAGE, 'a', 25 * PAGE - 1);
+	expect(!posix_spawn(&child, argv[0], NULL, NULL, argv, argv + 13), "no child");
+	must(waitpid(child, &status, 0));
+	moved = must(mremap(text, LARGE, LARGE, MREMAP_MAYMOVE | MREMAP_FIXED, map_private(-1)));
+	expect(write(fd, memset(moved, 'b', LARGE), LARGE) == LARGE, "%s", strerror(errno));
+	expect(pread(fd, &last, 1, PAGE) == 1 && last == 'b', "the file has '%c'", last);
+	must(write(ends[1], "x", 1));
+	pthread_join(thread, NULL);
 }
 
 /* A futex that could be shared works among threads, in memory that comes from the program's file. */
@@ -532,7 +587,8 @@ int main(int argc, char **argv)
 		{ "instructions", instructions }, { "faults", faults }, { "signals", signals },
 		{ "counters", counters }, { "robust", robust }, { "mixed", mixed },
 		{ "stops", stops }, { "refusal", refusal }, { "buffers", buffers },
-		{ "futexes", futexes }, { "observer", observer }, {},
+		{ "futexes", futexes }, { "observer", observer }, { "same-bytes", same_bytes },
+		{ "leftovers", leftovers }, {},
 	}, *part;
 	int channel[2];
 	pid_t helper;

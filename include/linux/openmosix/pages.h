@@ -58,7 +58,8 @@ int openmosix_take_page(struct mm_struct *mm, unsigned long addr, void *data, st
 bool openmosix_copy_taken(struct page *page, void *data);
 int openmosix_read(struct mm_struct *mm, unsigned long addr, void *data, size_t len);
 int openmosix_fresh_page(struct mm_struct *mm, unsigned long addr, void *data);
-int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const void *data, size_t len);
+int openmosix_patch_page(struct mm_struct *mm, unsigned long addr, const u8 *data, size_t len,
+			 bool skips_zeros);
 bool openmosix_is_held(struct mm_struct *mm, unsigned long addr);
 
 /* mm/openmosix/guards.c */

@@ -5,16 +5,16 @@
 //! Three rules keep a call from disturbing these threads:
 //!
 //! * Readahead stays within the call's buffers. Another thread may unmap or move any other page.
-//! * Only changed bytes travel back, even for a page that the guest did not have.
+//! * Only changed bytes are stored, even in a page that the guest did not have.
 //! * Another call may flush a page during direct I/O. Such a page is compared again at each flush,
 //!   until the I/O has released it.
 
 use super::{
     super::Deputy,
+    outbox::ChangeOutbox,
     Page, //
 };
 use crate::{
-    error::Growing,
     limits::PEER_TIMEOUT_MS,
     link::Deadline,
     retry,
@@ -30,19 +30,13 @@ use crate::{
         marshal,
         Args, //
     },
-    wire::{
-        changes,
-        pages::PokeKind, //
-    },
+    wire::pages::PokeKind, //
 };
 use core::{
     mem::take,
     ops::Range, //
 };
-use kernel::{
-    alloc::KVVec,
-    prelude::*, //
-};
+use kernel::prelude::*;
 
 /// The size from which a buffer gets readahead.
 const MIN_BUFFER: u64 = 4 * PAGE as u64;
@@ -54,6 +48,17 @@ struct HeldCopy {
     /// Its content at the latest flush.
     content: KBox<Page>,
     is_of_file: bool,
+}
+
+/// The use that a deputy's current call makes of copies.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::deputy) enum CopyUse {
+    #[default]
+    None,
+    /// The call runs in [`Deputy::with_copies`].
+    Expected,
+    /// The call has touched memory that its arguments do not show, as through `/proc/self/mem`.
+    Unexpected,
 }
 
 /// The calls that use copies while other threads run.
@@ -87,18 +92,36 @@ impl Deputy {
         if !self.pages.copies.lock().calls.is_shared {
             return Ok(access());
         }
-        self.flush_copies()?;
+        // The count covers both flushes, so that a concurrent one holds what this call has pinned.
         self.pages.copies.lock().calls.count += 1;
+        let result = self.between_flushes(access);
+        self.pages.copies.lock().calls.count -= 1;
+        result
+    }
+
+    fn between_flushes<T>(&self, access: impl FnOnce() -> T) -> Result<T> {
+        self.flush_copies()?;
+        self.state.lock().copy_use = CopyUse::Expected;
         let result = access();
-        let mut copies = self.pages.copies.lock();
-        copies.calls.count -= 1;
-        copies.calls.buffers.retain(|it| it.0 != self.address());
-        drop(copies);
-        // After `execve()`, the guest and its memory are gone.
-        if AddressSpace::current().is_ok_and(|mm| mm.id() == self.mm().id()) {
+        self.state.lock().copy_use = CopyUse::None;
+        (self.pages.copies.lock().calls.buffers).retain(|it| it.0 != self.address());
+        // After `execve()`, the guest's memory is gone unless it belongs to the parent.
+        let is_current = AddressSpace::current().is_ok_and(|mm| mm.id() == self.mm().id());
+        if is_current || self.is_vfork_child() {
             self.flush_copies()?;
         }
         Ok(result)
+    }
+
+    /// Records that the current call touches the program's memory, so that its end flushes the
+    /// copies. Returns whether that is news.
+    pub(super) fn note_copy_use(&self) -> bool {
+        let copy_use = &mut self.state.lock().copy_use;
+        let is_news = *copy_use == CopyUse::None;
+        if is_news {
+            *copy_use = CopyUse::Unexpected;
+        }
+        is_news
     }
 
     /// Enables readahead in the buffers of a call, until the end of [`Self::with_copies`].
@@ -118,30 +141,6 @@ impl Deputy {
 
     fn address(&self) -> usize {
         core::ptr::from_ref(self).addr()
-    }
-
-    /// Appends the differences between `old` and `new` to `changed`. The guest cannot apply them to
-    /// a page that `is_of_file` before it has a private copy.
-    pub(super) fn add_changes(
-        &self,
-        addr: u64,
-        (old, new): (&Page, &Page),
-        is_of_file: bool,
-        changed: &mut KVVec<u8>,
-    ) -> Result {
-        let (deadline, len) = (Deadline::ms(PEER_TIMEOUT_MS), changed.len());
-        if is_of_file && old != new {
-            let mut original = KVVec::new();
-            retry::on_enomem(deadline, || {
-                original.clear();
-                Ok(changes::put(addr, old, &mut Growing(&mut original))?)
-            })?;
-            self.pages.poke(&original, PokeKind::Originals)?;
-        }
-        retry::on_enomem(deadline, || {
-            changed.truncate(len);
-            Ok(changes::compare(addr, old, new, &mut Growing(changed))?)
-        })
     }
 
     /// Keeps a page with the given `content` for the next flush, if a call may still be using it.
@@ -170,18 +169,19 @@ impl Deputy {
         pushed.map_err(|_| ENOMEM)
     }
 
-    /// Sends what I/O has written to the held pages since the latest flush. `room` is a buffer.
-    pub(super) fn flush_held(&self, room: &mut Page) -> Result {
+    /// Adds what I/O has written to the held pages since the latest flush. `room` is a buffer.
+    pub(super) fn flush_held(&self, room: &mut Page, outbox: &mut ChangeOutbox<'_>) -> Result {
         let held = take(&mut self.pages.copies.lock().calls.held);
-        let mut changed = KVVec::new();
         for it in held {
             let page = it.page.copy(room);
-            self.add_changes(it.addr, (&it.content, room), it.is_of_file, &mut changed)?;
-            self.send_if_full(&mut changed)?;
+            if it.is_of_file && *it.content != *room {
+                outbox.add_page(PokeKind::Originals, it.addr, &it.content)?;
+            }
+            outbox.add_changes(it.addr, &it.content, room)?;
             if let Some(page) = page {
                 self.hold(it.addr, page, room, it.is_of_file)?;
             }
         }
-        self.pages.change(&changed)
+        Ok(())
     }
 }

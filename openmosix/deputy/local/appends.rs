@@ -55,7 +55,7 @@ impl LocalPermit {
         let PendingWrites(frame, done) = &mut pending;
         let writes: Writes<'_> = frame.read()?;
         while let Some(rest @ [_, ..]) = writes.data.get(*done..) {
-            let written = retry::during_shortage(|| {
+            let written = retry::during_brief_shortage(|| {
                 fault_inject::hit(Point::Replay).map_err(|_| ENOMEM)?;
                 descriptors::replay_write(
                     writes.fd,

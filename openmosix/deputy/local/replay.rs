@@ -64,7 +64,7 @@ impl LocalPermit {
     ) -> Result {
         for entry in entries.try_iter() {
             let deferred = entry?;
-            let replayed = retry::during_shortage(|| self.apply(home, deferred));
+            let replayed = retry::during_brief_shortage(|| self.apply(home, deferred));
             if let Err(error) = replayed {
                 let pid = kernel::current!().pid();
                 pr_warn!("process {pid}: cannot replay journal entry {deferred:?}: {error:?}\n");

@@ -36,6 +36,8 @@ pub(crate) struct CallCounters {
     bytes: Atomic<u64>,
     overhead_ns: Atomic<u64>,
     fills: Atomic<u64>,
+    /// The forwarded calls that were accesses to memory at home.
+    accesses: Atomic<u64>,
     /// The value of `forwarded` at the deputy's last measurement.
     measured: Atomic<u64>,
     obstacle: Atomic<u32>,
@@ -49,6 +51,7 @@ impl CallCounters {
             bytes: Atomic::new(0),
             overhead_ns: Atomic::new(0),
             fills: Atomic::new(0),
+            accesses: Atomic::new(0),
             measured: Atomic::new(0),
             obstacle: Atomic::new(0),
         }
@@ -60,6 +63,17 @@ impl CallCounters {
             counters.forwarded.add(1, Relaxed);
             counters.bytes.add(bytes as u64, Relaxed);
         }
+    }
+
+    /// Like [`Self::add_forwarded`], for an access to memory at home.
+    pub(crate) fn add_access(&self, bytes: usize) {
+        self.add_forwarded(bytes);
+        self.accesses.add(1, Relaxed);
+    }
+
+    /// Returns the number of such accesses.
+    pub(crate) fn accesses(&self) -> u64 {
+        self.accesses.load(Relaxed)
     }
 
     /// Counts a call or a page fetch whose result the guest's node caches.

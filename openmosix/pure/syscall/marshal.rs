@@ -7,6 +7,7 @@
 //! [`Request::finish`] writes the reply back.
 
 use super::{
+    buffers,
     describe,
     memory::{
         BadAddress,
@@ -135,7 +136,7 @@ pub fn each_range<M: UserMemory>(
     mem: &M,
     visit: impl FnMut(u64, u64) -> Result<(), Fallback>,
 ) -> Result<(), Fallback> {
-    let params = describe(nr, args).ok_or(Fallback::Undescribed)?;
+    let params = buffers(nr, args).ok_or(Fallback::Undescribed)?;
     walk(params, args, &mut RangeWalk { mem, visit })
 }
 

@@ -67,7 +67,7 @@ pub struct Quiesced {
     pub why: Code<Reason, u64>,
     /// The guest's total CPU time.
     pub cpu_ns: u64,
-    /// What becomes of the thread if it cannot return.
+    /// The effect on the thread if it cannot return.
     pub need: HomeNeed,
     /// The number of the call, or the address of the instruction.
     pub needed_for: u64,

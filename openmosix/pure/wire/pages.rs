@@ -246,6 +246,8 @@ pub enum PokeKind {
     Stores = 1,
     /// Whole pages of a file, which the guest installs only where it has no private page.
     Originals = 2,
+    /// Pages that were zero before the call. Only their other bytes are stored.
+    OverZeros = 3,
 }
 
 /// Requests the guest's resource usage.

@@ -35,7 +35,8 @@ add("access/updates", "Threads, processes on two nodes and signals lose no updat
 add("access/instructions", "Instructions have the same effect on memory at home as on private memory",
     partial(parts, ["instructions"]), unequal=True, slow=True, debug=True)
 add("access/buffers", "Large transfers leave the memory of other threads intact, and mapped stores are seen",
-    partial(parts, ["observer", "buffers", "futexes"]), unequal=True, slow=True, debug=True)
+    partial(parts, ["observer", "same-bytes", "buffers", "leftovers", "futexes"]),
+    unequal=True, slow=True, debug=True)
 add("access/stops", "Job control stops a process whose threads wait for each other's changes of the layout",
     partial(parts, ["stops"]), unequal=True, slow=True, debug=True)
 

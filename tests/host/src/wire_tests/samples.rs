@@ -313,18 +313,22 @@ fn signal(kind: Kind) -> Vec<u8> {
     }
 }
 
+fn quiesced() -> Vec<u8> {
+    encode(&Quiesced {
+        why: Reason::Memory.into(),
+        cpu_ns: 5,
+        need: HomeNeed::Call,
+        needed_for: 202,
+    })
+}
+
 /// The samples of recalls, and of what a guest asks of its deputy.
 fn recall(kind: Kind) -> Vec<u8> {
     match kind {
         Kind::Recall => encode(&Recall {
             why: Reason::Processor.into(),
         }),
-        Kind::Quiesced => encode(&Quiesced {
-            why: Reason::Memory.into(),
-            cpu_ns: 5,
-            need: HomeNeed::Call,
-            needed_for: 202,
-        }),
+        Kind::Quiesced => quiesced(),
         Kind::Stale => encode(&Stale {
             start: 0x7fff_0000_1000,
             len: 0x2000,

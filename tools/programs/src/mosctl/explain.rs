@@ -176,7 +176,10 @@ fn unmet_needs(account: &Account) -> String {
         .waits_for_home
         .iter()
         .map(|need| format!("a thread is waiting, because its {need} works only at home\n"));
-    let lines: String = refused.chain(awaited).collect();
+    let accesses = account.accesses_at_home.iter().map(|count| {
+        format!("it has made {count} accesses to shared memory at home, each a round trip\n")
+    });
+    let lines: String = accesses.chain(refused).chain(awaited).collect();
     if lines.is_empty() {
         return lines;
     }

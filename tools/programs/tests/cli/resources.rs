@@ -72,13 +72,14 @@ fn why_explains_a_process_that_is_too_large_for_home() {
     let tree = tree();
     tree.process(42, 0, "xz");
     let why = "node: 2\nwhy: reserved\ntoo_large_for_home: 629145600\ndecided: 5 3 2 oom moved\n\
-        refused_away: mlock()\nwaits_for_home: instruction at 0x4010\n";
+        accesses_at_home: 12\nrefused_away: mlock()\nwaits_for_home: instruction at 0x4010\n";
     tree.write("proc/42/why", why);
     let mosctl = |args: &[&str]| tree.run(env!("CARGO_BIN_EXE_mosctl"), args).data();
     let text = mosctl(&["why", "42"]);
     for part in [
         "process 42 is on node 2: the job has reserved this node\n",
         "the process cannot return home: its 600.0 MiB of memory do not fit there\n",
+        "it has made 12 accesses to shared memory at home, each a round trip\n",
         "its call of mlock() has failed with ENOMEM, because it works only at home\n",
         "a thread is waiting, because its instruction at 0x4010 works only at home\n  make room",
         "the process can migrate, but not automatically\n",
