@@ -132,6 +132,20 @@ def drain(cluster):
     cluster.whole()
 
 
+@scenario("memory-room/long-drain", unequal=True, slow=True)
+def long_drain(cluster):
+    """The drain of a shutdown waits beyond its timeout for a large guest that is leaving."""
+    server = cluster[SERVER]
+    with large_guest(cluster) as job, balancing(cluster):
+        try:
+            server.must(["openmosix", "drain", "--timeout", "1", "--per-gib", str(TRANSFER)], TRANSFER)
+            job.await_on(DESKTOP)
+        finally:
+            server.must(["openmosix", "resume"])
+        job.finish()
+    cluster.whole()
+
+
 @scenario("memory-room/bring", unequal=True, slow=True)
 def bring(cluster):
     """bring recalls a small process, and leaves one that is larger than its home."""

@@ -93,14 +93,14 @@ impl fmt::Display for Oversized {
 /// The prospects of the guests if this node shuts down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GuestMobility {
-    /// The memory in bytes of the guests that can leave.
+    /// The memory in bytes of the guests whose home is awake, and whose eviction has not failed.
     pub movable: u64,
-    /// Another guest has a sleeping home, or fits on no other node.
+    /// A guest has a sleeping home, or fits on no other node.
     pub has_stranded: bool,
 }
 
 impl System {
-    /// Returns which guests can leave, judging by the gossip unless an eviction has failed already.
+    /// Returns which guests can leave.
     pub fn guest_mobility(&self) -> Result<GuestMobility> {
         let (guests, mut mobility) = (self.guests()?, GuestMobility::default());
         if guests.is_empty() {
@@ -111,11 +111,10 @@ impl System {
         let room = others.filter_map(|node| node.mem).max().unwrap_or(0);
         for guest in guests {
             let size = guest.stats.resident;
-            if size > room || self.is_asleep(guest.home) || self.fits_nowhere(guest.pid) {
-                mobility.has_stranded = true;
-            } else {
-                mobility.movable += size;
-            }
+            let is_stuck = self.is_asleep(guest.home) || self.fits_nowhere(guest.pid);
+            // A transfer uses up its target's room, so the size does not show that it is in vain.
+            mobility.movable += if is_stuck { 0 } else { size };
+            mobility.has_stranded |= is_stuck || size > room;
         }
         Ok(mobility)
     }
@@ -270,8 +269,9 @@ mod tests {
         let stranded = GuestMobility { movable: 0, has_stranded: true };
         let movable = GuestMobility { movable: size, has_stranded: false };
         assert_eq!(mobility("nodes/2/mem", &format!("{size}\n")), movable);
+        let doubtful = GuestMobility { has_stranded: true, ..movable };
         // Node 3 has room, but is down.
-        assert_eq!(mobility("nodes/2/mem", &format!("{}\n", size - 1)), stranded);
+        assert_eq!(mobility("nodes/2/mem", &format!("{}\n", size - 1)), doubtful);
         assert_eq!(mobility("nodes/2/asleep", "1\n"), stranded);
         assert_eq!(mobility("remote/98/eviction", "expel nowhere\n"), stranded);
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-only
 //! `openmosix` on a fake tree; a thread plays the kernel.
 
+use std::os::unix::net::UnixDatagram;
 use std::thread;
 
 use fake::{Ended, Tree};
@@ -331,4 +332,20 @@ fn maintain_inhibits_a_shutdown_while_a_guest_cannot_leave() {
     tree.wait_for("lock", "--what=shutdown --mode=block\n");
     tree.write("proc/hpc/nodes/2/asleep", "0\n");
     tree.wait_for("lock", "released\n");
+}
+
+#[test]
+fn drain_asks_systemd_for_the_time_that_its_guests_need() {
+    let tree = Tree::cluster();
+    tree.guest(98, 2, "1298 xz");
+    let path = tree.root().join("notify");
+    let systemd = UnixDatagram::bind(&path).unwrap();
+    let variable = format!("NOTIFY_SOCKET={}", path.display());
+    let drain = [env!("CARGO_BIN_EXE_openmosix"), "drain", "--timeout", "60", "--per-gib", "2048"];
+    tree.run("env", &[&[variable.as_str()], &drain[..]].concat());
+    systemd.set_nonblocking(true).unwrap();
+    let mut message = [0; 64];
+    let len = systemd.recv(&mut message).unwrap();
+    // The guest has 1 MiB, and the margin is 30 s.
+    assert_eq!(str::from_utf8(&message[..len]).unwrap().trim(), "EXTEND_TIMEOUT_USEC=92000000");
 }
