@@ -51,7 +51,6 @@ use kernel::{
     prelude::*, //
 };
 use outbox::ChangeOutbox;
-pub(super) use shared::CopyUse;
 use shared::SharedCalls;
 
 /// The maximum number of copied pages, not counting pinned ones. A flush keeps half of them,
@@ -126,8 +125,8 @@ pub(super) struct PageCopies {
 
 impl PageCopies {
     /// Returns how many pages to fetch at `addr`, where the mapping has `room` pages left. The
-    /// count quadruples with each sequential fault, and stops short of pages that are already
-    /// present.
+    /// count quadruples with each sequential fault; beside other threads, it covers the rest of the
+    /// call's buffer. It stops short of pages that are already present.
     fn wanted_at(&self, addr: u64, room: usize) -> usize {
         let wanted = match self.calls.is_shared {
             true => self.calls.readahead_at(addr),
@@ -324,7 +323,7 @@ impl Deputy {
     /// That one would make no progress if it lost them all the time.
     pub(super) fn flush_unused_copies(&self, process: &Process) -> Result {
         let is_shared = !self.is_alone(process);
-        let has_used = core::mem::take(&mut self.state.lock().copy_use) != CopyUse::None;
+        let has_used = core::mem::take(&mut self.state.lock().uses_copies);
         let mut copies = self.pages.copies.lock();
         let is_in_use = copies.calls.count > 0;
         copies.calls.is_shared = is_shared || is_in_use;

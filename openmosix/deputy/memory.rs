@@ -304,8 +304,10 @@ impl PageStream {
     }
 
     /// Tells the guest's node that its eviction has found no other node.
-    pub(crate) fn refuse_eviction(&self) -> Result {
-        self.ask(&pages::EvictRefused {})?.read().map(drop)
+    pub(crate) fn refuse_eviction(&self, reserved: u64) -> Result {
+        self.ask(&pages::EvictRefused { reserved })?
+            .read()
+            .map(drop)
     }
 
     /// Applies encoded [`Changes`] to the guest's memory.
@@ -374,6 +376,7 @@ impl PageStream {
         let request = pages::UsageRequest {
             nice: task::nice_away(thread),
             may_park: may_park.into(),
+            fits_home: self.size.has_fitted_home().into(),
             id: task::id(thread).1,
         };
         self.request(deadline, &request)?.read()

@@ -5,10 +5,7 @@
 //! Locks: `Deputy::state` is a leaf spinlock that page faults take too. Its guard must not be alive
 //! across code that sleeps, accesses user memory or may end the task.
 
-use super::{
-    bandwidth::BandwidthState,
-    copies::CopyUse, //
-};
+use super::bandwidth::BandwidthState;
 use crate::{
     dialogue::deputy::DeputyDialogue,
     syscall::Args, //
@@ -22,7 +19,8 @@ pub(super) struct DeputyState {
     pub(super) timers: Timers,
     pub(super) files: FileState,
     pub(super) bandwidth: BandwidthState,
-    pub(super) copy_use: CopyUse,
+    /// The current call works on [copies](super::copies) beside other threads.
+    pub(super) uses_copies: bool,
     /// The call of the latest seccomp query, if the filters have allowed it.
     pub(super) allowed_call: Option<(u32, Args)>,
     /// The call that would undo the latest one, and that is therefore exempt from the filters.

@@ -51,6 +51,7 @@ const LAST_POLL_MS: u32 = 250;
 pub(super) struct GuestSize {
     needed: Atomic<u64>,
     resident: Atomic<u64>,
+    has_fitted_home: Atomic<bool>,
 }
 
 impl GuestSize {
@@ -58,12 +59,19 @@ impl GuestSize {
         Self {
             needed: Atomic::new(0),
             resident: Atomic::new(0),
+            has_fitted_home: Atomic::new(true),
         }
     }
 
     fn set(&self, usage: &life::Usage) {
         self.needed.store(usage.needed, Relaxed);
         self.resident.store(usage.resident, Relaxed);
+        self.has_fitted_home.store(self.fits_home(), Relaxed);
+    }
+
+    /// Returns [`Self::fits_home`] as of the latest poll. Any task may call this.
+    pub(super) fn has_fitted_home(&self) -> bool {
+        self.has_fitted_home.load(Relaxed)
     }
 
     /// Returns the bytes that the guest would bring home.

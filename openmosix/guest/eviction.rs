@@ -3,12 +3,15 @@
 //! The demand of this node that a guest leave, and the answer of its home node.
 
 use super::Guest;
-use crate::balance::{
-    decision::Why,
-    usher::{
-        GuestLoad,
-        Push, //
+use crate::{
+    balance::{
+        decision::Why,
+        usher::{
+            GuestLoad,
+            Push, //
+        },
     },
+    wire::pages::EvictRefused, //
 };
 use kernel::sync::atomic::{
     Atomic,
@@ -42,6 +45,10 @@ pub(super) struct Residency {
     /// The number of eviction requests sent since the last request from home.
     unanswered: u32,
     wanted: Option<WantedMemory>,
+    /// The [reservation](EvictRefused::reserved) that home has named in its latest refusal.
+    pub(super) reserved: u64,
+    /// Home has reported that it has no room for the guest.
+    exceeds_home: bool,
     /// The time until which calls do not wait for large amounts, because that has been in vain.
     pub(super) waived_until_ms: u64,
 }
@@ -107,15 +114,23 @@ impl Guest {
     }
 
     /// Records that home has found no other node for the guest.
-    pub(super) fn refuse_eviction(&self, now_ms: u64) {
-        if let Some(push) = &mut self.residency.lock().push {
+    pub(super) fn refuse_eviction(&self, refusal: EvictRefused, now_ms: u64) {
+        let residency = &mut *self.residency.lock();
+        residency.reserved = refusal.reserved;
+        if let Some(push) = &mut residency.push {
             push.refuse(now_ms);
         }
     }
 
-    /// Records that the deputy is running, and thus reads eviction requests.
-    pub(super) fn reset_unanswered(&self) {
-        self.residency.lock().unanswered = 0;
+    /// Records a poll. It shows that the deputy is running, and thus reads eviction requests.
+    pub(super) fn record_poll(&self, fits_home: bool) {
+        let residency = &mut *self.residency.lock();
+        (residency.unanswered, residency.exceeds_home) = (0, !fits_home);
+    }
+
+    /// Returns whether the guest could return home, as far as its home node has reported.
+    pub(super) fn fits_home(&self) -> bool {
+        !self.residency.lock().exceeds_home
     }
 }
 

@@ -182,7 +182,7 @@ fn serve(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -
             let len = guest.restart_clocks(frame.read()?).into();
             return stream.send(frame.seq(), &pages::Done { len });
         }
-        Kind::EvictRefused => guest.refuse_eviction(machine::now_ms()),
+        Kind::EvictRefused => guest.refuse_eviction(frame.read()?, machine::now_ms()),
         Kind::CancelMemory => guest.outflow.end(),
         _ => return serve_memory(guest, memory, stream, frame),
     }
@@ -215,8 +215,8 @@ fn serve_memory(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
 
 /// Reports the resource usage of a task, and applies its nice value.
 fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &Frame) -> Result {
-    guest.reset_unanswered();
     let request: pages::UsageRequest = frame.read()?;
+    guest.record_poll(request.fits_home != 0);
     let thread = guest.threads().task(request.id);
     let task = thread.as_deref().unwrap_or(guest.task());
     let (minor_faults, major_faults) = sys::task::faults(task);
@@ -351,9 +351,18 @@ fn poke(
     stream.send(frame.seq(), &pages::Done { len })
 }
 
-/// Writes the non-zero bytes of a page. A work item cannot fault in a page that is missing.
+/// Gives the guest a private page unless it has one, because a work item cannot fault it in. Shared
+/// memory needs none.
+fn ensure_page(memory: &AddressSpace, addr: u64, data: &[u8]) -> Result {
+    match memory.supply(addr, data) {
+        Err(error) if error == EFAULT => Ok(()),
+        supplied => supplied,
+    }
+}
+
+/// Writes the non-zero bytes of a page.
 fn change_zeros(memory: &AddressSpace, addr: u64, data: &[u8]) -> Result {
-    memory.supply(addr, data)?;
+    ensure_page(memory, addr, data)?;
     // A thread may have had the page first.
     memory.patch_nonzero(addr, data)
 }
@@ -378,7 +387,7 @@ fn change(memory: &AddressSpace, addr: u64, data: &[u8], page: &mut [u8; PAGE]) 
             let from = (addr - start) as usize;
             let part = page.get_mut(from..from + data.len()).ok_or(EINVAL)?;
             part.copy_from_slice(data);
-            memory.supply(start, page)?;
+            ensure_page(memory, start, page)?;
             // A thread may have had the page first.
             memory.patch(addr, data)
         }

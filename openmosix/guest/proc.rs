@@ -35,6 +35,10 @@ const FILES: &[ProcFile<Arc<Guest>>] = &[
     ),
     // The reason for which the guest has to leave, and whether its home has found a node.
     ProcFile::new(c"eviction", Show::Text(show_eviction)),
+    ProcFile::new(
+        c"fits_home",
+        Show::Number(|guest| Ok(guest.fits_home().into())),
+    ),
     // Pid and name at home.
     ProcFile::new(c"identity", Show::Text(show_identity)),
     // The memory in pages, as `/proc/PID/statm` of Linux has it.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-only
 
 //! Pauses a guest that is about to take the last memory of its node, until an eviction has made room
-//! or has moved the guest itself. If no guest can leave, the guest continues and meets the OOM killer.
+//! or has moved the guest itself. If no guest can leave, the guest continues and meets the OOM killer,
+//! unless its job has reserved the memory on another node.
 //!
 //! A guest allocates memory by page faults, and by the few calls that fill a range. Both wait in short
 //! steps and are then repeated, so the guest handles signals and recalls as usual.
@@ -69,16 +70,19 @@ impl Guest {
     /// Returns whether it should wait for an eviction.
     pub(crate) fn request_room(&self, bytes: u64) -> bool {
         let now_ms = now_ms();
-        if bytes >= LARGE && self.residency.lock().want(bytes, now_ms) >= LARGE_WAIT_MS {
+        let is_overdue =
+            bytes >= LARGE && self.residency.lock().want(bytes, now_ms) >= LARGE_WAIT_MS;
+        let load = self.load(now_ms);
+        let is_reserved = load.resident < self.residency.lock().reserved;
+        if is_overdue && !is_reserved {
             return false;
         }
-        let load = self.load(now_ms);
         let others_matter = bytes < LARGE || load.resident <= room::guest_capacity();
         if others_matter {
             STARVED_MS.store(now_ms, Relaxed);
         }
         let has_prospect = !load.is_stuck() || (others_matter && HAS_PROSPECT.load(Relaxed));
-        has_prospect && cluster::id_self().is_some()
+        (has_prospect || is_reserved) && cluster::id_self().is_some()
     }
 
     /// Waits for a moment if a call would allocate more memory than is left. Returns whether it has

@@ -235,8 +235,9 @@ fn decide(moment: &Moment, looked: &[Looked]) -> Result {
 fn refuse_eviction(state: &TaskState) {
     if let Role::Deputy(deputy) = state.role() {
         let pages = deputy.pages().clone();
+        let reserved = state.process().reserved_elsewhere();
         // The next period repeats it.
-        let _ = workqueue::spawn(move || _ = pages.refuse_eviction());
+        let _ = workqueue::spawn(move || _ = pages.refuse_eviction(reserved));
     }
 }
 

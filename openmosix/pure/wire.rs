@@ -77,7 +77,7 @@ pub use lists::{
 use openmosix_macros::Wire;
 
 /// The protocol that this file and its modules describe.
-pub const VERSION: u16 = 35;
+pub const VERSION: u16 = 36;
 
 /// Where nodes listen, as openMosix always did.
 pub const PORT: u16 = 4660;

@@ -41,6 +41,8 @@ struct shared {
 static int node, file;
 static void *memory;
 static struct shared *shared;
+/* Anonymous shared memory that has migrated with the process. */
+static char *carried;
 
 static int current_node(void)
 {
@@ -524,6 +526,16 @@ static void leftovers(void)
 	pthread_join(thread, NULL);
 }
 
+/* A store through /proc/self/mem reaches an untouched page of shared memory that is on this node. */
+static void untouched(void)
+{
+	int self = must(open("/proc/self/mem", O_RDWR));
+
+	add_thread();
+	expect(pwrite(self, "new", 3, (uintptr_t)carried + 8) == 3, "%s", strerror(errno));
+	expect(!strcmp(carried + 8, "new"), "the store is lost");
+}
+
 /* A futex that could be shared works among threads, in memory that comes from the program's file. */
 static void futexes(void)
 {
@@ -588,7 +600,7 @@ int main(int argc, char **argv)
 		{ "counters", counters }, { "robust", robust }, { "mixed", mixed },
 		{ "stops", stops }, { "refusal", refusal }, { "buffers", buffers },
 		{ "futexes", futexes }, { "observer", observer }, { "same-bytes", same_bytes },
-		{ "leftovers", leftovers }, {},
+		{ "leftovers", leftovers }, { "untouched", untouched }, {},
 	}, *part;
 	int channel[2];
 	pid_t helper;
@@ -604,6 +616,7 @@ int main(int argc, char **argv)
 		serve_at_home(channel[0]);
 	}
 	to_home = channel[1];
+	carried = must(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
 	if (node)
 		leave_home(atol(argv[2]) << 20);
 	map_file();

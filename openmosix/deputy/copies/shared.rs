@@ -50,17 +50,6 @@ struct HeldCopy {
     is_of_file: bool,
 }
 
-/// The use that a deputy's current call makes of copies.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::deputy) enum CopyUse {
-    #[default]
-    None,
-    /// The call runs in [`Deputy::with_copies`].
-    Expected,
-    /// The call has touched memory that its arguments do not show, as through `/proc/self/mem`.
-    Unexpected,
-}
-
 /// The calls that use copies while other threads run.
 #[derive(Default)]
 pub(super) struct SharedCalls {
@@ -101,9 +90,9 @@ impl Deputy {
 
     fn between_flushes<T>(&self, access: impl FnOnce() -> T) -> Result<T> {
         self.flush_copies()?;
-        self.state.lock().copy_use = CopyUse::Expected;
+        self.state.lock().uses_copies = true;
         let result = access();
-        self.state.lock().copy_use = CopyUse::None;
+        self.state.lock().uses_copies = false;
         (self.pages.copies.lock().calls.buffers).retain(|it| it.0 != self.address());
         // After `execve()`, the guest's memory is gone unless it belongs to the parent.
         let is_current = AddressSpace::current().is_ok_and(|mm| mm.id() == self.mm().id());
@@ -114,14 +103,9 @@ impl Deputy {
     }
 
     /// Records that the current call touches the program's memory, so that its end flushes the
-    /// copies. Returns whether that is news.
+    /// copies. Returns whether that is news, as for an access through `/proc/self/mem`.
     pub(super) fn note_copy_use(&self) -> bool {
-        let copy_use = &mut self.state.lock().copy_use;
-        let is_news = *copy_use == CopyUse::None;
-        if is_news {
-            *copy_use = CopyUse::Unexpected;
-        }
-        is_news
+        !core::mem::replace(&mut self.state.lock().uses_copies, true)
     }
 
     /// Enables readahead in the buffers of a call, until the end of [`Self::with_copies`].

@@ -23,6 +23,7 @@ use crate::{
         },
         mm::AddressSpace, //
     },
+    wire::id::NodeId, //
 };
 
 /// Milliseconds without a lack of memory after which the next one is a new shortage.
@@ -67,9 +68,23 @@ impl Process {
         (inner.migrations > 0 || rules.job.is_some()) && !rules.locked
     }
 
+    /// Returns the bytes that the job of the process has reserved, if the process is not on that
+    /// node. Up to this size, it waits for memory wherever it has been sent.
+    pub(crate) fn reserved_elsewhere(&self) -> u64 {
+        let home = cluster::id_self();
+        let inner = self.inner.lock();
+        let (rules, here) = (&inner.placing.rules, NodeId::new(inner.node).or(home));
+        let is_elsewhere = rules.reserved().is_some_and(|node| Some(node) != here);
+        if is_elsewhere {
+            rules.resources().bytes
+        } else {
+            0
+        }
+    }
+
     /// Asks the balancer to move the current process, which lacks memory at home. Returns whether
-    /// the process should wait for that. A job that has declared more memory than this node has was
-    /// never meant to run here, and waits until a node has room.
+    /// the process should wait for that. A job that has reserved its memory on another node, or has
+    /// declared more than this node has, waits until a node has room.
     pub(crate) fn request_escape(&self) -> bool {
         let size = AddressSpace::current().map_or(0, |mm| mm.resident());
         let is_balanced =
@@ -78,6 +93,7 @@ impl Process {
             return false;
         }
         let (now_ms, declared) = (now_ms(), self.resources().bytes);
+        let belongs_elsewhere = declared > machine::memory() || size < self.reserved_elsewhere();
         let mut inner = self.inner.lock();
         let placing = &mut inner.placing;
         let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < SHORTAGE_GAP_MS;
@@ -87,7 +103,7 @@ impl Process {
         placing.push(Why::Oom, now_ms);
         let escape = placing.escape.get_or_insert(Push::new(Why::Oom, now_ms));
         let has_failed = escape.has_failed(now_ms);
-        let awaits_room = has_failed && declared > machine::memory();
+        let awaits_room = has_failed && belongs_elsewhere;
         let is_news = awaits_room && !core::mem::replace(&mut placing.awaits_room, true);
         drop(inner);
         if is_news {

@@ -178,7 +178,11 @@ pub struct Terminate {}
 /// this in each period in which it holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
 #[wire(kind = 0x6a, sender = home, reply = Done)]
-pub struct EvictRefused {}
+pub struct EvictRefused {
+    /// The bytes up to which the guest waits for memory and does not meet the OOM killer, because
+    /// its job has reserved them on another node. Otherwise 0.
+    pub reserved: u64,
+}
 
 /// Asks a guest that is sending its memory to send `Abort` in place of the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
@@ -260,6 +264,8 @@ pub struct UsageRequest {
     pub id: u32,
     /// 1 if home would stop polling a thread that promises to report its wake-up, otherwise 0.
     pub may_park: u32,
+    /// 1 if home had room for the process at the previous poll, otherwise 0.
+    pub fits_home: u32,
 }
 
 /// Acknowledges a request, including [`Join`](super::prepare::Join).

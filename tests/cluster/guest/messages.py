@@ -3,7 +3,7 @@
 
 import wire_codec as c
 
-VERSION = 35
+VERSION = 36
 
 Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
@@ -178,11 +178,11 @@ Bytes = c.message("Bytes", 0x63, data=c.Octets())
 PokeKind = c.numbers("PokeKind", STORES=1, ORIGINALS=2, OVER_ZEROS=3)
 Poke = c.message("Poke", 0x64, kind=c.U32, changes=c.Octets())
 Done = c.message("Done", 0x65, len=c.U64)
-UsageRequest = c.message("UsageRequest", 0x66, nice=c.I32, id=c.U32, may_park=c.U32)
+UsageRequest = c.message("UsageRequest", 0x66, nice=c.I32, id=c.U32, may_park=c.U32, fits_home=c.U32)
 FetchFile = c.message("FetchFile", 0x67, addr=c.U64, count=c.U64, file_ref=FileRef)
 FetchShared = c.message("FetchShared", 0x68, start=c.U64, end=c.U64, touched=c.U64)
 Terminate = c.message("Terminate", 0x69)
-EvictRefused = c.message("EvictRefused", 0x6a)
+EvictRefused = c.message("EvictRefused", 0x6a, reserved=c.U64)
 CancelMemory = c.message("CancelMemory", 0x6b)
 SetClocks = c.message("SetClocks", 0x6d, ahead=Clock, epoch=c.U32)
 OperationFlag = c.bits("OperationFlag", PAGES=1, HARD=2)

@@ -37,6 +37,8 @@ add("access/instructions", "Instructions have the same effect on memory at home 
 add("access/buffers", "Large transfers leave the memory of other threads intact, and mapped stores are seen",
     partial(parts, ["observer", "same-bytes", "buffers", "leftovers", "futexes"]),
     unequal=True, slow=True, debug=True)
+add("access/untouched", "A store by a system call reaches shared memory that no thread has touched",
+    partial(parts, ["untouched"]), unequal=True, slow=True)
 add("access/stops", "Job control stops a process whose threads wait for each other's changes of the layout",
     partial(parts, ["stops"]), unequal=True, slow=True, debug=True)
 

@@ -17,6 +17,7 @@ from fixtures.room import (
     affinities,
     blocked,
     clearing,
+    guest_pid,
     launched,
     more_than,
     oom_kills,
@@ -27,6 +28,7 @@ from fixtures.workspace import GATE, succeeds, workspace
 
 WHOLE_SERVER = ("mosrun", "--cpus", "4", "--mem", "1G")
 GIB = 1 << 30
+REFUSED_PUSH_MS = 5000  # the pause of a guest without a reservation
 COUNTS = program_text("resources/counts.sh")
 POOL_SIZE = program_text("resources/pool_size.py")
 XZ = "xz -vv -T0 --lzma2=preset=6,dict=128KiB --block-size=128KiB"
@@ -134,6 +136,30 @@ def outgrown(cluster):
             until(lambda: "home does not log the wait",
                   lambda: "waits for a node with the 1024 MiB" in "".join(cluster.log(HOME).splitlines()[lines:]),
                   TRANSFER)
+        job.check("the allocation", "ok", job.reply())
+        job.expect_on(SERVER)
+        job.finish()
+
+
+@scenario("resources/displaced", unequal=True, slow=True)
+def displaced(cluster):
+    """A job that outgrows the node to which it was moved waits there until its server is back."""
+    home, desktop = cluster[HOME], cluster[DESKTOP]
+    size = more_than(home)
+    with (oom_kills(cluster), slice_limit(desktop, "memory.max", f"{size + 96}M"),
+          started(cluster, *WHOLE_SERVER) as job, switched(home, balance="on")):
+        with blocked(cluster, SERVER):
+            job.process.move(DESKTOP)
+            job.run(f"malloc {size}")
+            guest = f"/proc/hpc/remote/{guest_pid(desktop, job.process.pid)}/"
+            desktop.until(guest + "fits_home", "^0$", LONG)
+            job.send("malloc 128")
+            desktop.until(guest + "eviction", "^oom nowhere$", LONG)
+
+            def age_ms():
+                return int(desktop.read(guest + "stats").split("age=")[1])
+            end_ms = age_ms() + 2 * REFUSED_PUSH_MS
+            until(lambda: "the guest does not age", lambda: age_ms() > end_ms)
         job.check("the allocation", "ok", job.reply())
         job.expect_on(SERVER)
         job.finish()

@@ -195,6 +195,17 @@ impl System {
         &self,
         leave: Leave,
         limit: Option<Duration>,
+        tell: impl FnMut(Stranded),
+    ) -> Result<()> {
+        self.leave_unless(leave, limit, || false, tell)
+    }
+
+    /// Like [`Self::leave`], but also stops waiting when `gives_up` returns true.
+    pub(crate) fn leave_unless(
+        &self,
+        leave: Leave,
+        limit: Option<Duration>,
+        gives_up: impl Fn() -> bool,
         mut tell: impl FnMut(Stranded),
     ) -> Result<()> {
         self.require_openmosix()?;
@@ -208,7 +219,9 @@ impl System {
             let remaining = limit.map_or(Duration::MAX, |it| it.saturating_sub(start.elapsed()));
             match ends.recv_timeout(remaining.min(LOOK)) {
                 Ok((_, written)) => break written,
-                Err(_) if remaining <= LOOK => break Err(ErrorKind::Interrupted.into()),
+                Err(_) if remaining <= LOOK || gives_up() => {
+                    break Err(ErrorKind::Interrupted.into());
+                }
                 Err(_) => watch.newly_stranded().into_iter().for_each(&mut tell),
             }
         };

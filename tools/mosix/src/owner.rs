@@ -251,13 +251,13 @@ mod tests {
         assert_eq!(block_after(|it| it.leave(Leave::Expel, None, drop)), "1");
         assert_eq!(block_after(|it| it.leave(Leave::Bring, None, drop)), "0");
         assert_eq!(block_after(|it| it.drain(None, || false, drop)), "1");
-        assert_eq!(block_after(|it| it.sleep(None, drop)), "1");
+        assert_eq!(block_after(|it| it.sleep(None, || false, drop)), "1");
     }
 
     #[test]
     fn a_sleep_or_a_switch_off_does_not_make_the_block_permanent() {
         let (_tree, system) = expelling();
-        system.sleep(None, drop).unwrap();
+        system.sleep(None, || false, drop).unwrap();
         system.wake().unwrap();
         assert_eq!(system.read_hpc("admin/block").unwrap(), "0");
 

@@ -53,9 +53,14 @@ impl System {
         self.read_hpc(ANNOUNCEMENT).is_ok_and(|value| value == "1")
     }
 
-    /// Announces a sleep and sends the guests away, waiting at most `limit`. Local processes stay
-    /// where they are, unless the announcement fails. `tell` gets the progress.
-    pub fn sleep(&self, limit: Option<Duration>, mut tell: impl FnMut(String)) -> Result<()> {
+    /// Announces a sleep and sends the guests away, waiting as [`Self::drain`] does. Local
+    /// processes stay where they are, unless the announcement fails. `tell` gets the progress.
+    pub fn sleep(
+        &self,
+        limit: Option<Duration>,
+        gives_up: impl Fn() -> bool,
+        mut tell: impl FnMut(String),
+    ) -> Result<()> {
         self.require_root()?;
         if self.me()?.is_none() {
             return Ok(());
@@ -77,12 +82,12 @@ impl System {
         // A migration that starts now could be in progress when the network goes down.
         self.write_hpc("admin/lstay", "1\n")?;
         let Err(error) = self.write_hpc(ANNOUNCEMENT, "1\n") else {
-            return self.leave(Leave::Expel, limit, |stranded| tell(stranded.to_string()));
+            return self.leave_unless(Leave::Expel, limit, gives_up, |it| tell(it.to_string()));
         };
         // An announcement that has timed out stays: it protects the processes on the other nodes.
         tell(format!("{}; bringing local processes home", announcement_failure(&error)));
         self.save_sleep_record(Record { has_recalled: true, ..record })?;
-        self.drain(limit, || false, |report| tell(report.to_string()))
+        self.drain(limit, gives_up, |report| tell(report.to_string()))
     }
 
     /// Undoes [`System::sleep`], whether or not the machine has slept.
@@ -159,7 +164,7 @@ mod tests {
     /// Prepares for a sleep, sets `block` as the kernel would, and returns the messages.
     fn sleep(tree: &Tree) -> Vec<String> {
         let mut messages = vec![];
-        System::at(tree.root()).sleep(None, |message| messages.push(message)).unwrap();
+        System::at(tree.root()).sleep(None, || false, |message| messages.push(message)).unwrap();
         tree.write("proc/hpc/admin/block", "1\n");
         messages
     }
@@ -238,7 +243,7 @@ mod tests {
         let tree = Tree::cluster();
         let system = System::at(tree.root());
         system.switch_off().unwrap();
-        system.sleep(None, |message| panic!("{message}")).unwrap();
+        system.sleep(None, || false, |message| panic!("{message}")).unwrap();
         system.wake().unwrap();
         assert_eq!(state(&system), "00000");
     }

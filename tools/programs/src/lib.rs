@@ -30,5 +30,6 @@ pub mod screen;
 mod selftest;
 pub mod setpe;
 pub mod showmap;
+mod timeouts;
 pub mod web;
 pub mod wide;

@@ -43,12 +43,12 @@ pub fn run(system: &System) -> Result<()> {
             Inhibitor::new("sleep", "Processes have migrated; run 'openmosix drain' first");
         let mut shutdown = Inhibitor::new(
             "shutdown",
-            "Guests that cannot leave would be killed; see 'openmosix drain'",
+            "Guests cannot return home and may be killed; run 'openmosix drain' first",
         );
         repeat(TICK, || {
             // Processes that are away survive a sleep, but stall at their next forwarded call.
             sleep.set(system, system.left()? != Left::default())?;
-            shutdown.set(system, system.guest_mobility()?.has_stranded)
+            shutdown.set(system, system.guest_mobility()?.is_at_risk)
         })
     })
 }

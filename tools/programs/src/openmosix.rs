@@ -2,7 +2,7 @@
 //! `openmosix`: begin a cluster, join or leave it, look at it, and empty a node.
 
 use std::io::{self, BufRead, IsTerminal};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use mosix::interrupt::Interrupt;
@@ -10,7 +10,6 @@ use mosix::leave::Left;
 use mosix::overview::{Overview, Warning};
 use mosix::token::Token;
 use mosix::{Error, Result, System};
-use sd_notify::NotifyState;
 use serde::Serialize;
 
 use crate::cli::{Program, seconds};
@@ -18,6 +17,7 @@ use crate::level::{self, LevelOptions};
 use crate::nproc::Nproc;
 use crate::output::{Format, Json, Table, print, say};
 use crate::selftest::SelftestOptions;
+use crate::timeouts::MigrationTimeouts;
 use crate::{maintain, random, web};
 
 /// Create, join, inspect and leave a cluster, or drain a node
@@ -114,12 +114,8 @@ enum Word {
     Selftest(SelftestOptions),
     /// Migrate all guests away and recall local processes; the node stays drained until resume
     Drain {
-        /// Stop waiting after SECONDS, as Ctrl-C does; draining continues
-        #[arg(short, long, value_name = "SECONDS", value_parser = seconds)]
-        timeout: Option<Duration>,
-        /// While guests can leave, extend the timeout by SECONDS for each GiB of their memory
-        #[arg(long, value_name = "SECONDS", value_parser = seconds, requires = "timeout")]
-        per_gib: Option<Duration>,
+        #[command(flatten)]
+        timeouts: MigrationTimeouts,
         #[command(flatten)]
         format: Format,
     },
@@ -132,11 +128,7 @@ enum Word {
     /// announcement fails or the kernel does not support it, they are recalled as by drain.
     ///
     /// This command does not suspend the machine. It does nothing while openMosix is off.
-    Sleep {
-        /// Stop waiting after SECONDS, as Ctrl-C does; the migrations continue
-        #[arg(short, long, value_name = "SECONDS", value_parser = seconds)]
-        timeout: Option<Duration>,
-    },
+    Sleep(MigrationTimeouts),
     /// Undo sleep (run by openmosix-sleep.service)
     ///
     /// Withdraws the announcement, and restores block and lstay to their values before "openmosix
@@ -146,8 +138,8 @@ enum Word {
     ///
     /// Runs until it is terminated. Tells the kernel of changes to /etc/passwd, looks the
     /// configured host names up every 15 seconds, and holds a sleep inhibitor while this node has
-    /// guests or its processes are away. Inhibits a shutdown while a guest cannot leave. Also
-    /// applies the settings "guests = idle" and "offload = battery" of openmosix.conf(5).
+    /// guests or its processes are away. Inhibits a shutdown while a guest cannot return home.
+    /// Also applies the settings "guests = idle" and "offload = battery" of openmosix.conf(5).
     Maintain,
 }
 
@@ -174,9 +166,12 @@ impl Program for Openmosix {
             }
             Word::Level(options) => options.run(system),
             Word::Selftest(options) => options.run(system),
-            Word::Drain { timeout, per_gib, format } => drain(system, timeout, per_gib, &format),
+            Word::Drain { timeouts, format } => drain(system, timeouts, &format),
             Word::Resume => system.resume(),
-            Word::Sleep { timeout } => system.sleep(timeout, |message| say("openmosix", message)),
+            Word::Sleep(timeouts) => {
+                let (limit, is_hopeless) = timeouts.start(system);
+                system.sleep(limit, is_hopeless, |message| say("openmosix", message))
+            }
             Word::Wake => system.wake(),
             Word::Maintain => maintain::run(system),
         }
@@ -319,38 +314,15 @@ fn status(system: &System, format: &Format) -> Result<()> {
     })
 }
 
-fn drain(
-    system: &System,
-    timeout: Option<Duration>,
-    per_gib: Option<Duration>,
-    format: &Format,
-) -> Result<()> {
-    const GIB: f64 = (1u64 << 30) as f64;
-
+fn drain(system: &System, timeouts: MigrationTimeouts, format: &Format) -> Result<()> {
     let interrupt = Interrupt::hold()?;
-    let movable = || system.guest_mobility().map_or(0, |it| it.movable);
-    let extension = per_gib.map_or(0.0, |it| it.as_secs_f64() * movable() as f64 / GIB);
-    let extension = Duration::try_from_secs_f64(extension).unwrap_or(Duration::MAX);
-    let limit = timeout.map(|it| it.saturating_add(extension));
-    if let Some(limit) = limit.filter(|_| per_gib.is_some()) {
-        // Without the notification, the unit's own timeout applies.
-        let _ = extend_stop_timeout(limit);
-    }
-    let start = Instant::now();
-    let is_hopeless = || timeout.is_some_and(|it| start.elapsed() >= it) && movable() == 0;
+    let (limit, is_hopeless) = timeouts.start(system);
     system.drain(limit, || interrupt.came() || is_hopeless(), |left| say("openmosix", left))?;
     show(format, "drain", &Left::default(), || {
         "node drained: no guests remain and all local processes are at home; run 'openmosix \
          resume' to undo\n"
             .into()
     })
-}
-
-/// Asks systemd to let the current command of a unit run for somewhat longer than `time`.
-fn extend_stop_timeout(time: Duration) -> io::Result<()> {
-    let usec = time.saturating_add(Duration::from_secs(30)).as_micros();
-    // The crate's own variant holds only 71 minutes.
-    sd_notify::notify(&[NotifyState::Custom(&format!("EXTEND_TIMEOUT_USEC={usec}"))])
 }
 
 /// Print JSON, or else a text for people.

@@ -458,7 +458,7 @@ fn memory_and_files(kind: Kind) -> Vec<u8> {
             touched: 1,
         }),
         Kind::Terminate => encode(&Terminate {}),
-        Kind::EvictRefused => encode(&EvictRefused {}),
+        Kind::EvictRefused => encode(&EvictRefused { reserved: 1 << 30 }),
         Kind::CancelMemory => encode(&CancelMemory {}),
         Kind::FetchFile => encode(&FetchFile {
             addr: 0x7fff_0000_0000,
@@ -491,6 +491,7 @@ fn memory_and_files(kind: Kind) -> Vec<u8> {
         Kind::Done => encode(&Done { len: 4 }),
         Kind::UsageRequest => encode(&UsageRequest {
             may_park: 1,
+            fits_home: 1,
             nice: -5,
             id: 6,
         }),

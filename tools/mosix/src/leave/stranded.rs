@@ -95,28 +95,38 @@ impl fmt::Display for Oversized {
 pub struct GuestMobility {
     /// The memory in bytes of the guests whose home is awake, and whose eviction has not failed.
     pub movable: u64,
-    /// A guest has a sleeping home, or fits on no other node.
-    pub has_stranded: bool,
+    /// A guest may have nowhere to go. Only its home is certain to accept it, if that is awake and
+    /// has room: other nodes may be blocked, incompatible or excluded by a mask.
+    pub is_at_risk: bool,
 }
 
 impl System {
     /// Returns which guests can leave.
     pub fn guest_mobility(&self) -> Result<GuestMobility> {
-        let (guests, mut mobility) = (self.guests()?, GuestMobility::default());
-        if guests.is_empty() {
-            return Ok(mobility);
-        }
-        let me = self.me()?;
-        let others = self.nodes()?.into_iter().filter(|node| node.up && Some(node.id) != me);
-        let room = others.filter_map(|node| node.mem).max().unwrap_or(0);
-        for guest in guests {
-            let size = guest.stats.resident;
+        let mut mobility = GuestMobility::default();
+        let mut sizes = BTreeMap::<u16, Vec<u64>>::new();
+        for guest in self.guests()? {
             let is_stuck = self.is_asleep(guest.home) || self.fits_nowhere(guest.pid);
             // A transfer uses up its target's room, so the size does not show that it is in vain.
-            mobility.movable += if is_stuck { 0 } else { size };
-            mobility.has_stranded |= is_stuck || size > room;
+            mobility.movable += if is_stuck { 0 } else { guest.stats.resident };
+            mobility.is_at_risk |= is_stuck || !self.fits_home(guest.pid);
+            sizes.entry(guest.home).or_default().push(guest.stats.resident);
         }
+        mobility.is_at_risk |= sizes.iter().any(|(home, sizes)| !self.has_room(*home, sizes));
         Ok(mobility)
+    }
+
+    /// Returns whether the home node of a guest has room for it alone. An older kernel does not say.
+    fn fits_home(&self, pid: u32) -> bool {
+        !self.read_hpc(format!("remote/{pid}/fits_home")).is_ok_and(|value| value == "0")
+    }
+
+    /// Returns whether a node has the free memory for processes of these sizes together, and for
+    /// the kernel's largest reserve.
+    fn has_room(&self, node: u16, sizes: &[u64]) -> bool {
+        let memory = |file| self.number_hpc::<u64>(&format!("nodes/{node}/{file}")).unwrap_or(0);
+        let reserve = if sizes.len() > 1 { memory("rmem") / 16 } else { 0 };
+        sizes.iter().sum::<u64>() + reserve <= memory("mem")
     }
 
     /// Returns whether the eviction of a guest has found no node.
@@ -258,22 +268,29 @@ mod tests {
     }
 
     #[test]
-    fn guests_are_stranded_by_size_by_sleep_and_by_a_failed_eviction() {
+    fn guests_are_at_risk_unless_their_home_can_take_all_of_them() {
         let size = 256 * page_size();
-        let mobility = |file: &str, content: &str| {
+        let mobility = |guests: u32, file: &str, content: &str| {
             let tree = Tree::cluster();
-            tree.guest(98, 2, "1298 xz");
-            tree.write(&format!("proc/hpc/{file}"), content);
+            for pid in 90..90 + guests {
+                tree.guest(pid, 2, &format!("12{pid} xz"));
+            }
+            tree.write("proc/hpc/nodes/2/rmem", &format!("{}\n", 16 * size));
+            tree.write(&format!("proc/hpc/{file}"), &format!("{content}\n"));
             System::at(tree.root()).guest_mobility().unwrap()
         };
-        let stranded = GuestMobility { movable: 0, has_stranded: true };
-        let movable = GuestMobility { movable: size, has_stranded: false };
-        assert_eq!(mobility("nodes/2/mem", &format!("{size}\n")), movable);
-        let doubtful = GuestMobility { has_stranded: true, ..movable };
-        // Node 3 has room, but is down.
-        assert_eq!(mobility("nodes/2/mem", &format!("{}\n", size - 1)), doubtful);
-        assert_eq!(mobility("nodes/2/asleep", "1\n"), stranded);
-        assert_eq!(mobility("remote/98/eviction", "expel nowhere\n"), stranded);
+        let is_at_risk = |guests, free: u64| {
+            let mobility = mobility(guests, "nodes/2/mem", &free.to_string());
+            assert_eq!(mobility.movable, u64::from(guests) * size);
+            mobility.is_at_risk
+        };
+        assert!(!is_at_risk(0, 0) && !is_at_risk(1, size) && !is_at_risk(2, 3 * size));
+        assert!(is_at_risk(1, size - 1) && is_at_risk(2, 3 * size - 1));
+        let movable = GuestMobility { movable: size, is_at_risk: true };
+        assert_eq!(mobility(1, "remote/90/fits_home", "0"), movable);
+        let stuck = GuestMobility { movable: 0, ..movable };
+        assert_eq!(mobility(1, "nodes/2/asleep", "1"), stuck);
+        assert_eq!(mobility(1, "remote/90/eviction", "expel nowhere"), stuck);
     }
 
     #[test]

@@ -335,14 +335,18 @@ fn maintain_inhibits_a_shutdown_while_a_guest_cannot_leave() {
 }
 
 #[test]
-fn drain_asks_systemd_for_the_time_that_its_guests_need() {
+fn drain_and_sleep_ask_systemd_for_the_time_that_the_guests_need() {
+    ["drain", "sleep"].into_iter().for_each(expect_extended_timeout);
+}
+
+fn expect_extended_timeout(word: &str) {
     let tree = Tree::cluster();
     tree.guest(98, 2, "1298 xz");
     let path = tree.root().join("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
     let variable = format!("NOTIFY_SOCKET={}", path.display());
-    let drain = [env!("CARGO_BIN_EXE_openmosix"), "drain", "--timeout", "60", "--per-gib", "2048"];
-    tree.run("env", &[&[variable.as_str()], &drain[..]].concat());
+    let command = [env!("CARGO_BIN_EXE_openmosix"), word, "--timeout", "60", "--per-gib", "2048"];
+    tree.run("env", &[&[variable.as_str()], &command[..]].concat());
     systemd.set_nonblocking(true).unwrap();
     let mut message = [0; 64];
     let len = systemd.recv(&mut message).unwrap();
