@@ -6,9 +6,9 @@
  * other process has open; a later open() waits until the process has returned home.
  *
  * Memory that other processes may use is home-resident: the guest has a mapping without pages, and
- * a fault on that mapping migrates the process home. Such memory therefore prevents migration only
- * while the program uses it. Memory that only a family can reach migrates with the whole family;
- * see mm/openmosix/family.c.
+ * a fault on that mapping migrates the process home or has home make the access. Such memory
+ * therefore prevents migration only while the program uses it. Memory that only a family can reach
+ * migrates with the whole family; see mm/openmosix/family.c.
  *
  * Functions that take a VMA require mmap_lock. The others take the lock themselves.
  */
@@ -157,8 +157,9 @@ static const struct mm_walk_ops touched_ops = {
 /**
  * openmosix_uses_shared - test and clear whether a process has accessed memory that it shares
  * @mm: address space of the process
+ * @small: consider only the mappings of one page, instead of only the others
  */
-enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm)
+enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm, bool small)
 {
 	enum openmosix_sharing found = OPENMOSIX_SHARES_NOTHING;
 	struct vm_area_struct *vma;
@@ -168,7 +169,7 @@ enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm)
 	for_each_vma(vmi, vma) {
 		bool touched = false;
 
-		if (!openmosix_shares(vma))
+		if ((vma_pages(vma) == 1) != small || !openmosix_shares(vma))
 			continue;
 		found = max(found, OPENMOSIX_SHARES_IDLE);
 		if (vma_pages(vma) > MAX_SCAN_PAGES) {

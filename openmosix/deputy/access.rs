@@ -19,6 +19,7 @@ use crate::{
         self,
         access,
         mm::{
+            SharedSize,
             HOME_RESIDENT,
             PAGE, //
         },
@@ -83,7 +84,7 @@ impl Deputy {
         self.local.end();
         let mut data = retry::during_shortage(|| Ok(KVec::from_elem(0, len, GFP_KERNEL)?))?;
         let mut done = 0;
-        let failure = match self.prefers_return(process) {
+        let failure = match !self.is_small_object(access.addr) && self.prefers_return(process) {
             true => Some(AccessFlag::NeedsHome),
             false => {
                 self.robust_futexes.track(self.mm(), access.robust_futex)?;
@@ -108,6 +109,11 @@ impl Deputy {
     /// Returns whether the process is to return for what home could also do on its behalf.
     pub(super) fn prefers_return(&self, process: &Process) -> bool {
         process.fits_home() && !self.pages.failed_returns.are_recent()
+    }
+
+    fn is_small_object(&self, addr: u64) -> bool {
+        let vma = self.mm().vma_at(addr);
+        vma.is_some_and(|it| SharedSize::of((it.end - it.start) as u64) == SharedSize::Small)
     }
 
     /// Makes an access. Counts in `done` the bytes that have not failed, and fills as many of `data`.

@@ -46,7 +46,10 @@ use crate::{
             RESTART_NOINTR, //
         },
         guest::Window,
-        mm::Vma,
+        mm::{
+            SharedSize,
+            Vma, //
+        },
         signal,
         uaccess::User,
         wait::poll_until, //
@@ -307,9 +310,9 @@ impl Deputy {
             return false;
         };
         let (start, end) = (vma.start as u64, vma.end as u64);
-        // The mark keeps the guest from faulting in pages until the process has returned.
+        // The mark keeps the guest from faulting in pages.
         if sys::guest::mark_new_shared(start) {
-            return true;
+            return vma.stay != 0 || SharedSize::of(end - start) == SharedSize::Large;
         }
         // Add the watch before the check, so that a later open generates an event.
         self.files.cover(self.mm(), start, end).is_err()

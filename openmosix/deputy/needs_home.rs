@@ -7,7 +7,10 @@ use crate::{
     process::Process,
     sys::{
         self,
-        mm::HOME_RESIDENT,
+        mm::{
+            SharedSize,
+            HOME_RESIDENT, //
+        },
         signal,
         uaccess::User, //
     },
@@ -45,7 +48,7 @@ impl Deputy {
                 || self.forbids_copies(process, call, 0, u64::MAX)
         };
         inspects_pages(call.nr, &call.args)
-            || maps_file_writable(call)
+            || (maps_file_writable(call) && SharedSize::of(call.args[1]) == SharedSize::Large)
             || (uses_copies_badly() && !self.is_home_futex(call) && self.prefers_return(process))
             || (matches!(syscall::operation(call.nr), CallOp::Clone(_))
                 && !self.can_clone(&call.args))

@@ -2,8 +2,9 @@
 
 //! Completes the [instructions](crate::access) of a guest that fault on home-resident memory.
 //!
-//! Home decides with each access whether the process returns instead. Until an instruction has
-//! completed, the registers that anything outside this module sees are those from before it.
+//! Home decides with each access whether the process returns instead, and a thread that spends most
+//! of its time in accesses asks for that itself. Until an instruction has completed, the registers
+//! that anything outside this module sees are those from before it.
 
 use super::{
     leave::LeaveCause,
@@ -87,6 +88,10 @@ impl From<Error> for Obstacle {
     }
 }
 
+fn now_ns() -> u64 {
+    u64::try_from(machine::now_ns()).unwrap_or(0)
+}
+
 /// Returns whether `addr` is in home-resident memory.
 pub(super) fn is_at_home(addr: u64) -> Result<bool> {
     Ok(AddressSpace::current()?.range_has(addr, 1, HOME_RESIDENT))
@@ -118,9 +123,13 @@ impl GuestThread {
     #[inline(never)]
     pub(super) fn begin_access(&self, regs: &mut Regs<'_>) -> Result {
         let fault = self.state().fault;
+        let is_frequent = self.update(|state| state.access_rate.begin(now_ns()));
         if regs.place().ip != fault.ip {
             // A restartable sequence has been aborted.
             return self.conclude_access(Ok(()));
+        }
+        if is_frequent && self.guest.fits_home() {
+            return self.conclude_access(Err(Obstacle::NeedsHome));
         }
         let begun = self.try_access(&fault, regs);
         self.conclude_access(begun)
@@ -149,6 +158,7 @@ impl GuestThread {
     fn conclude_access(&self, outcome: Result<(), Obstacle>) -> Result {
         // The next pass does the work that has waited for the instruction.
         sys::task::raise_resume();
+        self.update(|state| state.access_rate.end(now_ns()));
         let failed_ip = self.update(|state| state.failed_ip.take());
         match outcome {
             Ok(()) => Ok(()),
@@ -168,7 +178,7 @@ impl GuestThread {
         self.update(|state| state.failed_ip = Some(ip));
         let need = match failed_ip == Some(ip) {
             true => HomeNeed::Instruction,
-            false => HomeNeed::None,
+            false => HomeNeed::Access,
         };
         let cause = LeaveCause {
             why: Reason::Failed,
@@ -320,9 +330,9 @@ impl GuestThread {
             update,
             data,
         };
-        let sent_ns = machine::now_ns();
+        let sent_ns = now_ns();
         let frame = self.rpc.call(&request, &[])?;
-        let waited_ns = u64::try_from(machine::now_ns() - sent_ns).unwrap_or(0);
+        let waited_ns = now_ns().saturating_sub(sent_ns);
         self.guest.overhead_ns.add(waited_ns, Relaxed);
         // Likewise, this process may learn from a load of changed files and of signals.
         local::suspend(self.rpc.stream().connection().peer());

@@ -7,7 +7,10 @@ use super::{
     stub::StubPhase, //
 };
 use crate::{
-    access::UserFault,
+    access::{
+        rate::AccessRate,
+        UserFault, //
+    },
     dialogue::guest::GuestDialogue,
     sys::task::KickTime, //
 };
@@ -29,6 +32,7 @@ pub(super) struct PrivateState {
     /// The latest fault on home-resident memory.
     pub(super) fault: UserFault,
     pub(super) stub: StubPhase,
+    pub(super) access_rate: AccessRate,
     /// The address of the latest such instruction, if a return for it has failed.
     pub(super) failed_ip: Option<u64>,
     /// The task has killed itself: the process has migrated or exited, or home is lost.

@@ -57,7 +57,10 @@ use crate::{
     },
     task_state::TaskState,
     wire::{
-        life::Pause,
+        life::{
+            HomeNeed,
+            Pause, //
+        },
         prepare::{
             Abort,
             Commit,
@@ -106,6 +109,8 @@ pub(super) fn run(
         threads.end_requeue(state.thread());
         // A restarted call sets its temporary signal mask again.
         signal::end_call_mask();
+    } else if stopped.need == HomeNeed::Access {
+        state.process().sharing().record_return();
     }
     let end = match place {
         NewPlace::Unchanged => {

@@ -16,6 +16,7 @@
 pub(crate) mod family;
 pub(crate) mod rendezvous;
 pub(crate) mod sharing;
+mod small_objects;
 pub(crate) mod threads;
 
 use super::{

@@ -66,7 +66,7 @@ impl Process {
     /// Records that a return for `need` has failed, and logs that unless it is a repetition.
     pub(crate) fn note_unmet(&self, need: HomeNeed, needed_for: u64) {
         let what = match need {
-            HomeNeed::None => return,
+            HomeNeed::None | HomeNeed::Access => return,
             HomeNeed::RefusedCall | HomeNeed::Call => UnmetNeed::Call(needed_for),
             HomeNeed::Instruction => UnmetNeed::Instruction(needed_for),
         };

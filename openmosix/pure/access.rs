@@ -17,6 +17,7 @@
 
 pub mod instruction;
 pub mod plan;
+pub mod rate;
 pub mod stub;
 pub mod update;
 

@@ -95,7 +95,7 @@ pub(crate) enum PageContent {
 }
 
 /// The kind of shared memory that a process has accessed recently.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SharedUse {
     /// No shared memory was accessed.
     Nothing,
@@ -103,6 +103,24 @@ pub(crate) enum SharedUse {
     FamilyOnly,
     /// Memory that processes outside a family can also reach.
     NonFamily,
+}
+
+/// The two classes of shared mappings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SharedSize {
+    /// One page, like a semaphore. Home performs a guest's rare accesses to it.
+    Small,
+    Large,
+}
+
+impl SharedSize {
+    /// Returns the class of a mapping of `len` bytes.
+    pub(crate) fn of(len: u64) -> Self {
+        match len <= PAGE as u64 {
+            true => Self::Small,
+            false => Self::Large,
+        }
+    }
 }
 
 /// An address space with users.
@@ -390,11 +408,12 @@ impl AddressSpace {
         }
     }
 
-    /// Returns which shared memory the process has accessed since the last call, or `None` if the
-    /// process shares no memory.
-    pub(crate) fn uses_shared(&self) -> Option<SharedUse> {
+    /// Returns which shared memory of a `size` the process has accessed since the last call, or
+    /// `None` if it shares no such memory.
+    pub(crate) fn uses_shared(&self, size: SharedSize) -> Option<SharedUse> {
+        let is_small = size == SharedSize::Small;
         // SAFETY: By the type invariant.
-        match unsafe { bindings::openmosix_uses_shared(self.0.as_ptr()) } {
+        match unsafe { bindings::openmosix_uses_shared(self.0.as_ptr(), is_small) } {
             bindings::openmosix_sharing_OPENMOSIX_SHARES_NOTHING => None,
             bindings::openmosix_sharing_OPENMOSIX_SHARES_IDLE => Some(SharedUse::Nothing),
             bindings::openmosix_sharing_OPENMOSIX_USES_FAMILY_ONLY => Some(SharedUse::FamilyOnly),

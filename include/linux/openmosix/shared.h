@@ -31,7 +31,7 @@ enum openmosix_writeback {
 /* mm/openmosix/shared.c */
 u32 openmosix_shares(struct vm_area_struct *vma);
 bool openmosix_changes_silently(struct vm_area_struct *vma);
-enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm);
+enum openmosix_sharing openmosix_uses_shared(struct mm_struct *mm, bool small);
 bool openmosix_mark_shared(bool with_family);
 bool openmosix_is_delegated_file(const struct vm_area_struct *vma);
 void openmosix_mark(unsigned long addr, vm_flags_t flag);

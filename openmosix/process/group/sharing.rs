@@ -3,13 +3,17 @@
 //! Sampling of a process's accesses to the memory that it shares.
 //!
 //! Memory that the process does not use stays at home, and a later access migrates the process
-//! back. A process therefore departs alone only after a period without accesses: a pool worker
-//! between two tasks does, a database server's worker does not. If only a few processes can reach
-//! the memory in use, they may depart together as a [family].
+//! back. A process therefore departs alone only after a period without accesses, which a database
+//! server's worker never has. Rare accesses to [small objects](super::small_objects), such as the
+//! semaphores of a pool, do not count. If only a few processes can reach the memory in use, they may
+//! depart together as a [family].
 //!
 //! Locks: `Sharing::state` is a mutex, under which `mmap_lock` is taken.
 
-use super::family;
+use super::{
+    family,
+    small_objects::SmallObjects, //
+};
 use crate::{
     backoff::Backoff,
     process::stay::Stay,
@@ -17,6 +21,7 @@ use crate::{
         machine::now_ms,
         mm::{
             AddressSpace,
+            SharedSize,
             SharedUse, //
         },
         wait::{
@@ -73,6 +78,9 @@ struct SharingState {
     sample: ShareSample,
     /// The end of the period, in milliseconds since boot.
     until_ms: u64,
+    small: SmallObjects,
+    /// The sample is due to small objects alone, so a verdict on these ends its period.
+    is_small_only: bool,
 }
 
 impl SharingState {
@@ -93,10 +101,26 @@ impl SharingState {
         self.until_ms = BUSY_PERIOD_MS.until(now_ms(), streak);
     }
 
+    /// Returns the accesses that count since the previous call, or `None` if none could.
+    fn take_sample(&mut self, task: &Task, mm: &AddressSpace) -> Option<SharedUse> {
+        let [small, large] = [SharedSize::Small, SharedSize::Large].map(|it| mm.uses_shared(it));
+        let is_small_only = small > Some(SharedUse::Nothing) && large <= Some(SharedUse::Nothing);
+        if is_small_only {
+            // Without memory for a watch, these accesses count like any other.
+            let _ = self.small.watch(task);
+        }
+        let is_rare = self.small.are_rarely_used();
+        self.is_small_only = is_small_only && !is_rare;
+        large.max(small.filter(|_| !is_rare))
+    }
+
     /// Returns which memory the process uses. Takes a new sample if the period has ended.
-    fn usage(&mut self, mm: &AddressSpace) -> SharedUse {
+    fn usage(&mut self, task: &Task, mm: &AddressSpace) -> SharedUse {
+        if self.is_small_only && self.small.are_rarely_used() {
+            (self.sample, self.until_ms) = (ShareSample::Unused, 0);
+        }
         if !self.is_current() {
-            match (mm.uses_shared(), self.sample) {
+            match (self.take_sample(task, mm), self.sample) {
                 (None, _) => return SharedUse::Nothing,
                 (Some(by), ShareSample::Never) => {
                     self.sample = ShareSample::First(by);
@@ -127,6 +151,8 @@ impl Sharing {
         let state = SharingState {
             sample: ShareSample::Never,
             until_ms: 0,
+            small: SmallObjects::default(),
+            is_small_only: false,
         };
         pin_init!(Self { state <- new_mutex!(state, "Sharing::state") })
     }
@@ -137,7 +163,7 @@ impl Sharing {
         if !stay.shares() {
             return (stay, false);
         }
-        let usage = self.state.lock().usage(mm);
+        let usage = self.state.lock().usage(task, mm);
         match usage {
             SharedUse::Nothing => (stay.without_sharing(), false),
             SharedUse::FamilyOnly if family::relatives(mm).is_ok() => {
@@ -147,10 +173,10 @@ impl Sharing {
         }
     }
 
-    /// Returns the processes that would have to depart with the user of `mm`.
-    pub(crate) fn companions(&self, mm: &AddressSpace) -> Companions {
+    /// Returns the processes that would have to depart with `task`, the user of `mm`.
+    pub(crate) fn companions(&self, task: &Task, mm: &AddressSpace) -> Companions {
         let mut state = self.state.lock();
-        match (state.usage(mm), &mut state.sample) {
+        match (state.usage(task, mm), &mut state.sample) {
             (SharedUse::Nothing, _) => Companions::None,
             (SharedUse::FamilyOnly, ShareSample::Used { family_id, .. }) => {
                 *family_id = family_id.or_else(|| {
@@ -165,14 +191,21 @@ impl Sharing {
 
     /// Records that the process has used its family's memory on another node.
     pub(crate) fn record_family_use(&self) {
-        self.state.lock().record_use(SharedUse::FamilyOnly);
+        let mut state = self.state.lock();
+        state.is_small_only = false;
+        state.record_use(SharedUse::FamilyOnly);
+    }
+
+    /// Records that an access to shared memory has forced the process home.
+    pub(crate) fn record_return(&self) {
+        self.state.lock().small.record_return();
     }
 
     /// Returns the first sample while its period is running, and takes it if there is none yet.
     fn first_sample(&self, task: &Task) -> Option<SharedUse> {
         let mm = AddressSpace::of(task).filter(|mm| Stay::of(task, Some(mm)).shares())?;
         let mut state = self.state.lock();
-        state.usage(&mm);
+        state.usage(task, &mm);
         match state.sample {
             ShareSample::First(by) if state.is_current() => Some(by),
             _ => None,

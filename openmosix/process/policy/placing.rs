@@ -512,7 +512,9 @@ impl Process {
         let mm = (self.node() == 0)
             .then(|| AddressSpace::of(&self.leader()))
             .flatten();
-        mm.map_or(Companions::None, |mm| self.sharing.companions(&mm))
+        mm.map_or(Companions::None, |mm| {
+            self.sharing.companions(&self.leader(), &mm)
+        })
     }
 
     /// Samples the process for the balancer.

@@ -67,6 +67,12 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             .max(self.start.worth_us())
     }
 
+    /// Returns the duration of a call from the nearest node that is up, if there is one.
+    pub fn nearest_call_us(&self) -> Option<u64> {
+        let up = self.view.slots().iter().filter(|it| !it.standing.is_down());
+        up.map(|it| it.call_path().round_trip_us).min()
+    }
+
     /// Returns the time that a process on `node` loses by its calls to home, in hundredths of a
     /// second for each second of CPU time.
     pub(super) fn talks(&self, process: &ProcessView<'_>, node: NodeId) -> u64 {

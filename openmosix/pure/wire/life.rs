@@ -85,6 +85,8 @@ pub enum HomeNeed {
     Call = 2,
     /// It repeats its instruction until then.
     Instruction = 3,
+    /// It repeats its access to shared memory, which home then performs if it can.
+    Access = 4,
 }
 
 /// Invalidates the unmodified pages in a range whose file has changed. Home to guest, while the

@@ -146,7 +146,7 @@ Pause = c.message("Pause", 0x43)
 Paused = c.message("Paused", 0x44, blocked=c.U64, cpu_ns=c.U64, ip=c.U64, sp=c.U64)
 Resume = c.message("Resume", 0x45)
 Recall = c.message("Recall", 0x46, why=c.U64)
-HomeNeed = c.numbers("HomeNeed", NONE=0, REFUSED_CALL=1, CALL=2, INSTRUCTION=3)
+HomeNeed = c.numbers("HomeNeed", NONE=0, REFUSED_CALL=1, CALL=2, INSTRUCTION=3, ACCESS=4)
 Quiesced = c.message("Quiesced", 0x47, why=c.U64, cpu_ns=c.U64, need=c.U32, needed_for=c.U64)
 Stale = c.message("Stale", 0x48, start=c.U64, len=c.U64, kept=c.U64)
 Usage = c.message(

@@ -16,6 +16,7 @@ use crate::{
         instruction::Instruction,
         piece_len,
         plan::{AccessPlan, Operand, OperandUse, Source, plan},
+        rate::{AccessFrequency, AccessRate, BURST, GapWatch},
         register::{AX, CX, DI, SI},
         stub::{Stub, stored_runs},
         update::is_atomic,
@@ -212,4 +213,51 @@ fn leftovers_in_registers_are_not_pointers() {
     assert_eq!(pointers("futex", 129), 0b1);
     assert_eq!(pointers("futex", 0), 0b1001);
     assert_eq!(pointers("futex", 5), 0b1_0001);
+}
+
+/// Returns the verdict on tasks of `task_us`, each of which ends with an access, at a round trip of 200 µs.
+fn frequency(task_us: u64) -> AccessFrequency {
+    let mut watch = GapWatch::new(200);
+    let step_us = watch.interval_us();
+    let has_accessed = |step: u64| step * step_us / task_us != (step + 1) * step_us / task_us;
+    (0..100)
+        .find_map(|step| watch.add(step_us, has_accessed(step)))
+        .unwrap()
+}
+
+#[test]
+fn only_gaps_of_many_round_trips_count_as_rare() {
+    for task_us in [1, 1_000, 9_000] {
+        assert_eq!(frequency(task_us), AccessFrequency::Frequent, "{task_us}");
+    }
+    for task_us in [15_000, 20_000, 10_000_000] {
+        assert_eq!(frequency(task_us), AccessFrequency::Rare, "{task_us}");
+    }
+}
+
+/// Returns how often the rate is high in 1,000 bursts of accesses of 100 ns, which are 10 ns apart.
+fn high_rates(burst: u32, gap_ns: u64) -> usize {
+    let (mut rate, mut now_ns) = (AccessRate::default(), 0);
+    let access = |index: &u32| {
+        now_ns += if index.is_multiple_of(burst) {
+            gap_ns
+        } else {
+            10
+        };
+        let is_high = rate.begin(now_ns);
+        now_ns += 100;
+        rate.end(now_ns);
+        is_high
+    };
+    (0..1_000 * burst).filter(access).count()
+}
+
+#[test]
+fn a_rate_is_high_if_accesses_outlast_their_gaps_for_long() {
+    assert_eq!(high_rates(1, 10), 1_000 / BURST as usize);
+    assert_eq!(high_rates(1, 100), 0);
+    assert_eq!(high_rates(10, 1_000), 0);
+    assert!(high_rates(10, 800) > 30);
+    assert_eq!(high_rates(BURST, 1_000_000), 0);
+    assert_eq!(high_rates(BURST + 1, 1_000_000), 1_000);
 }

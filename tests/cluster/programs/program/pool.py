@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-only
-# Workers that share pages, for semaphores or an index, and are at home for these.
+# Workers that share pages, for semaphores or an index.
 
 import concurrent.futures, hashlib, multiprocessing
 def work(seed):
