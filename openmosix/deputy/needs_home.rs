@@ -36,10 +36,6 @@ use kernel::{
     prelude::*, //
 };
 
-/// The kinds of mappings whose pages at home other deputies may use or free.
-const SHARED_MEMORY: u32 =
-    sys::family::DELEGATED | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHMEM;
-
 impl Deputy {
     /// Returns whether the process returns home for a call if it can.
     pub(super) fn call_prefers_home(&self, process: &Process, call: &Call<'_>) -> bool {
@@ -93,7 +89,8 @@ impl Deputy {
         needs_memory(call)
             && match self.is_alone(process) {
                 true => sys::family::is_needed(start, len),
-                false => has(SHARED_MEMORY),
+                // Other deputies may use or free home's pages of such memory.
+                false => has(sys::family::MIGRATED),
             }
     }
 

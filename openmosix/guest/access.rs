@@ -318,7 +318,7 @@ impl GuestThread {
         let robust_futex = access::pending_futex();
         let may_lock =
             update.is_some_and(|it| it.op == UpdateOp::CompareSwap && it.operand[0] != 0);
-        if may_lock && self.would_hide_family_mutex(robust_futex)? {
+        if may_lock && self.would_hide_shared_mutex(robust_futex)? {
             return Ok((0, Some(Obstacle::NeedsHome)));
         }
         // Another process may learn from a store of all that this one has done before.

@@ -13,6 +13,8 @@ use crate::{
     access::ROBUST_LIST_LEN,
     sys::{
         access,
+        family,
+        mm::AddressSpace,
         uaccess::User, //
     },
     syscall::Memory, //
@@ -63,16 +65,22 @@ impl GuestThread {
         Ok(true)
     }
 
-    /// Returns whether a mutex at home would hide one that other guests may wait for. A thread that
-    /// is killed cannot unlink anything.
-    pub(super) fn would_hide_family_mutex(&self, pending_futex: u64) -> Result<bool> {
-        if pending_futex == 0 || !self.guest.has_family_shmem() {
+    /// Returns whether a mutex at home could hide one that other processes may wait for. A thread
+    /// that is killed cannot unlink anything.
+    pub(super) fn would_hide_shared_mutex(&self, pending_futex: u64) -> Result<bool> {
+        let mm = AddressSpace::current()?;
+        if pending_futex == 0 || !mm.range_has(0, u64::MAX, family::MIGRATED) {
             return Ok(false);
         }
-        let head = access::robust_list();
-        match local_link(head).map(|it| it & !PI) {
-            Some(first) if first != head => is_at_home(first).map(|it| !it),
-            _ => Ok(false),
+        // It would also hide a mutex that the thread is just locking when it is killed.
+        if self.guest.fits_home() {
+            return Ok(true);
         }
+        let head = access::robust_list();
+        let next = |entry: &u64| local_link(*entry).map(|it| it & !PI);
+        let entries = core::iter::successors(next(&head), next).take(ROBUST_LIST_LEN);
+        Ok(entries
+            .take_while(|it| *it != head)
+            .any(|it| mm.range_has(it, 1, family::MIGRATED)))
     }
 }

@@ -85,6 +85,9 @@ pub(super) fn show(task: &Task, process: Option<&Process>, to: &SeqFile) {
     if process.is_some_and(Process::exceeds_group) {
         seq_print!(to, "exceeds_cgroup: 1\n");
     }
+    if let Some(bytes) = process.and_then(Process::awaited_memory) {
+        seq_print!(to, "waits_for_memory: {}\n", bytes);
+    }
     let (refused, awaited) = process.map(Process::unmet_needs).unwrap_or_default();
     for (key, need) in [("refused_away", refused), ("waits_for_home", awaited)] {
         if let Some(need) = need {

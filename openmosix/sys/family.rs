@@ -37,6 +37,9 @@ pub(crate) const KINDS: u32 = 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_FA
 /// The kinds of mappings that may be delegated: those of a family, and small files.
 pub(crate) const DELEGATED: u32 = KINDS | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_PART;
 
+/// The kinds of shared mappings whose pages migrate with their users.
+pub(crate) const MIGRATED: u32 = DELEGATED | 1 << bindings::openmosix_vma_kind_OPENMOSIX_VMA_SHMEM;
+
 /// The pages of a delegated mapping that are written back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Extent {

@@ -4,6 +4,7 @@
  *
  *	probe-atomics exercise ROUNDS SEED	update it on nodes 1 to 3, while migrating at random
  *	probe-atomics returns			check which accesses return a guest of node 2 home
+ *	probe-atomics hidden			kill a guest of node 2 that has robust mutexes in two files
  *	probe-atomics owner			wait for a robust mutex whose owner runs on node 2
  */
 #include "probe.h"
@@ -271,10 +272,55 @@ static void owner(void)
 	expect(pthread_mutex_lock(&shared->mutex) == EOWNERDEAD, "the owner's death is unnoticed");
 }
 
-static void create_page(void)
+static void init_mutex(pthread_mutex_t *mutex)
 {
 	pthread_mutexattr_t attributes;
 
+	pthread_mutexattr_init(&attributes);
+	pthread_mutexattr_setpshared(&attributes, PTHREAD_PROCESS_SHARED);
+	pthread_mutexattr_setrobust(&attributes, PTHREAD_MUTEX_ROBUST);
+	expect(!pthread_mutex_init(mutex, &attributes), "no mutex");
+}
+
+/* The mapping is the only user of the file, and so migrates with its process. */
+static pthread_mutex_t *map_mutex(const char *path)
+{
+	int fd = must(open(path, O_RDWR));
+	void *start = must(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0));
+
+	close(fd);
+	return start;
+}
+
+/* The mutex at home comes first on the owner's robust list, and must not hide the other. */
+static void hidden(void)
+{
+	char path[] = "/var/tmp/probe-atomics.XXXXXX";
+	pthread_mutex_t *carried;
+	pid_t child;
+
+	close(must(mkstemp(path)));
+	must(truncate(path, PAGE));
+	child = probe_helper();
+	if (!child) {
+		carried = map_mutex(path);
+		init_mutex(carried);
+		leave_home(2);
+		expect(!pthread_mutex_lock(carried), "no lock");
+		shared->first = current_node();
+		lock();
+		raise(SIGKILL);
+	}
+	must(waitpid(child, NULL, 0));
+	carried = map_mutex(path);
+	must(unlink(path));
+	expect(shared->first == 2, "the owner has run on node %lu", shared->first);
+	expect(pthread_mutex_trylock(&shared->mutex) == EOWNERDEAD, "the mutex at home");
+	expect(pthread_mutex_trylock(carried) == EOWNERDEAD, "the mutex that has migrated");
+}
+
+static void create_page(void)
+{
 	file = must(open("/tmp", O_RDWR | O_TMPFILE, 0600));
 	must(ftruncate(file, PAGE));
 	/* With a user that does not map the file, the others form no family. */
@@ -282,10 +328,7 @@ static void create_page(void)
 		for (;;)
 			pause();
 	map_page();
-	pthread_mutexattr_init(&attributes);
-	pthread_mutexattr_setpshared(&attributes, PTHREAD_PROCESS_SHARED);
-	pthread_mutexattr_setrobust(&attributes, PTHREAD_MUTEX_ROBUST);
-	expect(!pthread_mutex_init(&shared->mutex, &attributes), "no mutex");
+	init_mutex(&shared->mutex);
 	must(sem_init(&shared->free, 1, SLOTS));
 	must(sem_init(&shared->filled, 1, 0));
 }
@@ -298,6 +341,8 @@ int main(int argc, char **argv)
 		exercise(atoi(argv[2]));
 	} else if (argc == 2 && !strcmp(argv[1], "returns")) {
 		returns();
+	} else if (argc == 2 && !strcmp(argv[1], "hidden")) {
+		hidden();
 	} else {
 		expect(argc == 2 && !strcmp(argv[1], "owner"), "see the source for the usage");
 		owner();

@@ -13,8 +13,9 @@ use crate::{
         GapWatch, //
     },
     backoff::Backoff,
-    cluster, deputy,
+    cluster,
     sys::{
+        family,
         machine::now_ms,
         mm::{
             AddressSpace,
@@ -93,7 +94,7 @@ impl SmallObjects {
     }
 }
 
-/// Samples the process of `task`. Fails if it sleeps, departs or exits before a verdict.
+/// Samples the process of `task`. Fails if it sleeps or exits before a verdict.
 fn measure(task: &Task) -> Result<AccessFrequency> {
     let call_us = cluster::with(|balancer| balancer.nearest_call_us());
     let mut watch = GapWatch::new(call_us.flatten().ok_or(ENODEV)?);
@@ -106,7 +107,8 @@ fn measure(task: &Task) -> Result<AccessFrequency> {
             return (idle < IDLE_SAMPLES).then_some(None).ok_or(ETIMEDOUT);
         }
         idle = 0;
-        let mm = AddressSpace::of(task).filter(|mm| !deputy::table::is_away(mm.id()));
+        // A family that has departed accesses its objects on another node.
+        let mm = AddressSpace::of(task).filter(|mm| !mm.range_has(0, u64::MAX, family::KINDS));
         let usage = mm.and_then(|mm| mm.uses_shared(SharedSize::Small));
         let has_accessed = usage.ok_or(ESRCH)? != SharedUse::Nothing;
         let before_us = sampled_us.replace(cpu_us).unwrap_or(cpu_us);

@@ -82,6 +82,16 @@ impl Process {
         }
     }
 
+    /// Returns the bytes that the job has declared, if the process is paused until a node has room.
+    pub(crate) fn awaited_memory(&self) -> Option<u64> {
+        let is_displaced = self.reserved_elsewhere() > 0;
+        let inner = self.inner.lock();
+        let (placing, is_away) = (&inner.placing, inner.node != 0);
+        let is_starved = placing.demand(is_away, now_ms()).0 == Some(Why::Oom);
+        let waits = is_starved && (is_displaced || (placing.awaits_room && !is_away));
+        waits.then(|| placing.rules.resources().bytes)
+    }
+
     /// Asks the balancer to move the current process, which lacks memory at home. Returns whether
     /// the process should wait for that. A job that has reserved its memory on another node, or has
     /// declared more than this node has, waits until a node has room.

@@ -211,7 +211,7 @@ impl Placing {
 
     /// Returns the reason for which the process has to leave its node, and the bytes that a guest
     /// needs on the next one.
-    fn demand(&self, is_away: bool, now_ms: u64) -> (Option<Why>, u64) {
+    pub(super) fn demand(&self, is_away: bool, now_ms: u64) -> (Option<Why>, u64) {
         let valid_ms = if is_away { EVICTION_MS } else { ESCAPE_MS };
         let is_recent = |(_, at_ms): &(Why, u64)| now_ms.saturating_sub(*at_ms) < valid_ms;
         let pushed = self.eviction.filter(is_recent).map(|(why, _)| why);

@@ -21,6 +21,8 @@ def passes(arguments, cluster):
 
 add("atomics/returns", "Rare accesses keep a guest away; an unknown instruction, a high rate or a large mapping do not",
     partial(passes, ["returns"]), cpus=2, debug=True)
+add("atomics/hidden", "A killed guest releases a robust mutex at home, and one in a file that it has taken along",
+    partial(passes, ["hidden"]), cpus=2, slow=True, debug=True)
 add("atomics/exercise", "Counters, a queue, a robust mutex and x86 ordering hold on three nodes during migrations",
     partial(passes, ["exercise", "20", "1"]), nodes=3, cpus=2, slow=True, debug=True)
 for seed in range(2, 6):

@@ -155,6 +155,7 @@ def displaced(cluster):
             desktop.until(guest + "fits_home", "^0$", LONG)
             job.send("malloc 128")
             desktop.until(guest + "eviction", "^oom nowhere$", LONG)
+            home.until(f"/proc/{job.process.pid}/why", f"waits_for_memory: {GIB}", LONG)
 
             def age_ms():
                 return int(desktop.read(guest + "stats").split("age=")[1])

@@ -46,6 +46,9 @@ pub struct Account {
     /// That memory exceeds the limit of the process's control group at home.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub exceeds_cgroup: bool,
+    /// The bytes that the job has declared, while the process is paused until a node has room.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for_memory: Option<u64>,
     /// The number of forwarded calls that were accesses to shared memory on the home node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accesses_at_home: Option<u64>,
@@ -107,6 +110,7 @@ impl Account {
                 "cache_off" => account.cache_off = Some(value.to_string()),
                 "exceeds_cgroup" => account.exceeds_cgroup = value == "1",
                 "too_large_for_home" => account.too_large_for_home = value.parse().ok(),
+                "waits_for_memory" => account.waits_for_memory = value.parse().ok(),
                 "accesses_at_home" => account.accesses_at_home = value.parse().ok(),
                 "refused_away" => account.refused_away = Some(value.to_string()),
                 "waits_for_home" => account.waits_for_home = Some(value.to_string()),

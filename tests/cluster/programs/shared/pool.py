@@ -3,6 +3,7 @@
 
 import collections
 import concurrent.futures
+import ctypes
 import importlib
 import multiprocessing
 import os
@@ -33,6 +34,9 @@ def create_pool(kind):
 def main():
     """Print the PID of a worker, and at the end the migrations of both."""
     away, migrations, first = collections.Counter(), {}, 0
+    # With a stay reason in the parent, a worker has one too until it can migrate without a family.
+    locked = ctypes.c_int()
+    assert ctypes.CDLL(None).mlock(ctypes.byref(locked), 1) == 0
     with create_pool(sys.argv[1]) as pool:
         while max(away.values(), default=0) < AWAY:
             numbers = range(first, first + 4)

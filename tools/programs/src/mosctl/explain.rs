@@ -118,6 +118,13 @@ impl Why {
                      bring and drain leave it where it is until {remedy}"
                 );
             }
+            if let Some(size) = account.waits_for_memory.map(bytes) {
+                let _ = writeln!(
+                    text,
+                    "the process is paused until a node has room for the {size} of its job\n  \
+                     run 'openmosix resume' on its node if that is drained, or free memory"
+                );
+            }
             text.push_str(&unmet_needs(account));
             if let Some(word) = &account.cache_off {
                 let _ =
@@ -167,7 +174,7 @@ impl Why {
     }
 }
 
-/// Returns the lines about what a process that cannot return needs its home node for.
+/// Returns the lines about what a process that is away needs its home node for.
 fn unmet_needs(account: &Account) -> String {
     let refused = account.refused_away.iter().map(|call| {
         format!("its call of {call} has failed with ENOMEM, because it works only at home\n")
@@ -180,7 +187,9 @@ fn unmet_needs(account: &Account) -> String {
         format!("it has made {count} accesses to shared memory at home, each a round trip\n")
     });
     let lines: String = accesses.chain(refused).chain(awaited).collect();
-    if lines.is_empty() {
+    // A process that fits at home makes accesses too, to small objects.
+    let has_need = account.refused_away.is_some() || account.waits_for_home.is_some();
+    if lines.is_empty() || !(has_need || account.too_large_for_home.is_some()) {
         return lines;
     }
     lines + "  make room on the home node, or start the job from a node with enough memory\n"

@@ -91,6 +91,20 @@ fn why_explains_a_process_that_is_too_large_for_home() {
 }
 
 #[test]
+fn why_advises_on_memory_only_if_the_process_lacks_it() {
+    let tree = tree();
+    tree.process(42, 0, "python3");
+    let explain = |line: &str| {
+        tree.write("proc/42/why", &format!("node: 2\nwhy: best\n{line}\n"));
+        tree.run(env!("CARGO_BIN_EXE_mosctl"), &["why", "42"]).data()
+    };
+    let text = explain("accesses_at_home: 12");
+    assert!(text.contains("12 accesses") && !text.contains("room"), "{text}");
+    let text = explain("waits_for_memory: 1073741824");
+    assert!(text.contains("paused until a node has room for the 1.0 GiB of its job"), "{text}");
+}
+
+#[test]
 fn expel_names_a_stranded_guest_while_it_waits() {
     let tree = tree();
     tree.guest(99, 2, "1234 xz");
