@@ -5,7 +5,7 @@ from functools import partial
 
 from clustertest.failed import expect
 from clustertest.kit import probe, program_text
-from clustertest.patience import LONG
+from clustertest.patience import LONG, until
 from clustertest.scenario import add, scenario
 from fixtures.programs import packaged
 from fixtures.workspace import DIRECTORY, workspace
@@ -48,8 +48,8 @@ def pool(kind, cluster):
         home.user.must(["sh", "-c", 'printf %s "$1" >pool.py', "sh", program_text("shared/pool.py")], cwd=DIRECTORY)
         with home.user.start(["python3", f"{DIRECTORY}/pool.py", kind], tty=True) as process:
             worker = process.expect(r"^worker \d+\r\n", SECONDS).split()[1]
-            home.until_empty(f"/proc/{worker}/cantmove", SECONDS)
-            home.must(["migrate", worker, "2"], LONG)
+            until(lambda: f"the worker has the stay reasons {home.read(f'/proc/{worker}/cantmove')}",
+                  lambda: home.run(["migrate", worker, "2"], LONG)["status"] == 0, SECONDS)
             expect("output", "migrations 0 1", process.expect(r"^migrations.*\n", SECONDS).strip(), 1)
             expect("exit status", 0, process.finish()["status"], 1, process.command)
 

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-only
-"""Memory that processes share: it stays at home, and a process that touches it comes there; a file of its own goes along."""
+"""Memory of more than a page that processes share: it stays at home, and a process that touches it returns.
+
+A file with one user migrates with it.
+"""
 
 import functools
 

@@ -5,7 +5,7 @@ import os
 import sys
 import time
 
-memory = mmap.mmap(-1, 4096)
+memory = mmap.mmap(-1, 8192)
 memory[:5] = b"first"
 told, tell = os.pipe()
 child = os.fork()

@@ -6,7 +6,7 @@ import mmap
 import os
 import sys
 
-libc, memory = ctypes.CDLL(None), mmap.mmap(-1, 4096)
+libc, memory = ctypes.CDLL(None), mmap.mmap(-1, 8192)
 told, tell = os.pipe()
 if not os.fork():
     os.close(tell)
