@@ -103,7 +103,8 @@ impl SharingState {
 
     /// Returns the accesses that count since the previous call, or `None` if none could.
     fn take_sample(&mut self, task: &Task, mm: &AddressSpace) -> Option<SharedUse> {
-        let [small, large] = [SharedSize::Small, SharedSize::Large].map(|it| mm.uses_shared(it));
+        let small = self.small.take_sample(mm);
+        let large = mm.uses_shared(SharedSize::Large);
         let is_small_only = small > Some(SharedUse::Nothing) && large <= Some(SharedUse::Nothing);
         if is_small_only {
             // Without memory for a watch, these accesses count like any other.

@@ -15,6 +15,7 @@ use crate::{
     backoff::Backoff,
     cluster,
     sys::{
+        atomic::fetch_max,
         family,
         machine::now_ms,
         mm::{
@@ -52,11 +53,17 @@ const IDLE_SAMPLES: u32 = 64;
 /// The time without a watch after an access has forced the process home: 1 to 64 minutes.
 const BACKOFF_MS: Backoff = Backoff::new(60_000, 64 * 60_000);
 
+/// The findings of the watches of a process.
+struct WatchResults {
+    is_rare: Atomic<bool>,
+    /// The strongest [`SharedUse`] whose accessed bit a watch has cleared since the latest sample.
+    cleared: Atomic<u64>,
+}
+
 /// See the module documentation.
 #[derive(Default)]
 pub(super) struct SmallObjects {
-    /// The verdict, which the worker shares.
-    is_rare: Option<Arc<Atomic<bool>>>,
+    results: Option<Arc<WatchResults>>,
     next_watch_ms: u64,
     returns: u32,
 }
@@ -64,7 +71,15 @@ pub(super) struct SmallObjects {
 impl SmallObjects {
     /// Returns whether the process accesses them so rarely that it may depart alone.
     pub(super) fn are_rarely_used(&self) -> bool {
-        self.is_rare.as_ref().is_some_and(|it| it.load(Relaxed))
+        (self.results.as_ref()).is_some_and(|it| it.is_rare.load(Relaxed))
+    }
+
+    /// Like [`AddressSpace::uses_shared`], including the accesses that a watch has seen first.
+    pub(super) fn take_sample(&self, mm: &AddressSpace) -> Option<SharedUse> {
+        let usage = mm.uses_shared(SharedSize::Small)?;
+        let cleared = (self.results.as_ref()).map_or(0, |it| it.cleared.xchg(0, Relaxed));
+        let uses = [SharedUse::FamilyOnly, SharedUse::NonFamily];
+        Some(usage).max(uses.into_iter().find(|it| *it as u64 == cleared))
     }
 
     /// Starts a watch of the process of `task`, if one is due.
@@ -72,30 +87,34 @@ impl SmallObjects {
         if now_ms() < self.next_watch_ms {
             return Ok(());
         }
-        let is_rare = match &self.is_rare {
-            Some(it) => it.clone(),
-            None => Arc::new(Atomic::new(false), GFP_KERNEL)?,
+        let empty = WatchResults {
+            is_rare: Atomic::new(false),
+            cleared: Atomic::new(0),
         };
-        self.is_rare = Some(is_rare.clone());
+        let results = match &self.results {
+            Some(it) => it.clone(),
+            None => Arc::new(empty, GFP_KERNEL)?,
+        };
+        self.results = Some(results.clone());
         self.next_watch_ms = now_ms() + u64::from(WATCH_MS);
         let task = ARef::from(task);
         workqueue::spawn_background(move || {
-            if let Ok(frequency) = measure(&task) {
-                is_rare.store(frequency == AccessFrequency::Rare, Relaxed);
+            if let Ok(frequency) = measure(&task, &results.cleared) {
+                (results.is_rare).store(frequency == AccessFrequency::Rare, Relaxed);
             }
         })
     }
 
     /// Records that an access has forced the process home.
     pub(super) fn record_return(&mut self) {
-        self.is_rare = None;
+        self.results = None;
         self.next_watch_ms = BACKOFF_MS.until(now_ms(), self.returns);
         self.returns = self.returns.saturating_add(1);
     }
 }
 
 /// Samples the process of `task`. Fails if it sleeps or exits before a verdict.
-fn measure(task: &Task) -> Result<AccessFrequency> {
+fn measure(task: &Task, cleared: &Atomic<u64>) -> Result<AccessFrequency> {
     let call_us = cluster::with(|balancer| balancer.nearest_call_us());
     let mut watch = GapWatch::new(call_us.flatten().ok_or(ENODEV)?);
     let interval_ms = u32::try_from(watch.interval_us().div_ceil(1_000))?;
@@ -110,8 +129,12 @@ fn measure(task: &Task) -> Result<AccessFrequency> {
         // A family that has departed accesses its objects on another node.
         let mm = AddressSpace::of(task).filter(|mm| !mm.range_has(0, u64::MAX, family::KINDS));
         let usage = mm.and_then(|mm| mm.uses_shared(SharedSize::Small));
-        let has_accessed = usage.ok_or(ESRCH)? != SharedUse::Nothing;
+        let usage = usage.ok_or(ESRCH)?;
+        fetch_max(cleared, usage as u64);
         let before_us = sampled_us.replace(cpu_us).unwrap_or(cpu_us);
-        Ok(watch.add(cpu_us.saturating_sub(before_us), has_accessed))
+        Ok(watch.add(
+            cpu_us.saturating_sub(before_us),
+            usage != SharedUse::Nothing,
+        ))
     })
 }
