@@ -190,6 +190,11 @@ impl Sharing {
         }
     }
 
+    /// Returns whether the latest sample has found accesses to small objects alone.
+    pub(crate) fn uses_only_small_objects(&self) -> bool {
+        self.state.lock().is_small_only
+    }
+
     /// Records that the process has used its family's memory on another node.
     pub(crate) fn record_family_use(&self) {
         let mut state = self.state.lock();

@@ -69,6 +69,7 @@ fn is_routine(why: Why) -> bool {
         Why::Unseen
             | Why::Young
             | Why::Settling
+            | Why::Sharing
             | Why::Best
             | Why::Little
             | Why::Later

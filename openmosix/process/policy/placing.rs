@@ -33,6 +33,7 @@ use crate::{
             Rates, //
         },
         programs::ProgramHistory,
+        rules::RulesView,
         usher::Push, //
     },
     cluster::{
@@ -325,6 +326,7 @@ pub(crate) struct Snapshot {
     /// The process is migrating or backing off, and needs no decision.
     pub(crate) unavailable: bool,
     companions: Companions,
+    is_loose_family: bool,
 }
 
 impl Snapshot {
@@ -353,6 +355,8 @@ impl Snapshot {
     pub(crate) fn find_companions(&mut self, process: &Process) {
         self.companions = process.companions();
         self.stays |= self.companions == Companions::Foreign;
+        self.is_loose_family =
+            self.has_family() && !self.is_away() && process.sharing.uses_only_small_objects();
     }
 
     /// Returns whether the process belongs to a family.
@@ -390,6 +394,7 @@ impl Snapshot {
         self.needs.add(&other.needs);
         self.ordered |= other.ordered;
         self.stays |= other.stays;
+        self.is_loose_family &= other.is_loose_family;
         self.privileged |= other.privileged;
         self.bound |= other.bound;
         self.unavailable |= other.unavailable;
@@ -418,7 +423,10 @@ impl Snapshot {
             peak: self.peak,
             growth: self.growth,
             fits_home: !self.is_away() || !self.exceeds_group && room::fits_home(resident),
-            rules: self.rules.view(self.ordered, self.stays, self.needs),
+            rules: RulesView {
+                is_loose_family: self.is_loose_family,
+                ..self.rules.view(self.ordered, self.stays, self.needs)
+            },
             pushed: self.pushed,
         }
     }
@@ -584,6 +592,7 @@ impl Process {
             pushed,
             unavailable: is_migrating || now_ms < placing.backoff_until_ms,
             companions: Companions::None,
+            is_loose_family: false,
         }
     }
 

@@ -163,6 +163,7 @@ impl Rules {
             locked: self.locked,
             ordered,
             stays,
+            is_loose_family: false,
             needs,
             cpus: self.resources().cpus,
             reserved: self.reserved(),

@@ -541,6 +541,8 @@ impl<S: DerefMut<Target = [Member]>> Balancer<S> {
             Some(Why::Young)
         } else if process.is_settling() {
             Some(Why::Settling)
+        } else if process.rules.is_loose_family {
+            Some(Why::Sharing)
         } else {
             None
         }

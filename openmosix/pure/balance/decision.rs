@@ -67,6 +67,8 @@ pub enum Why {
     Young,
     /// It came only lately.
     Settling,
+    /// It could migrate only with a family that shares nothing but small objects.
+    Sharing,
     /// The administrator said that processes stay.
     Stay,
     /// Nothing recent is known of the node where it runs.
@@ -111,6 +113,7 @@ impl Why {
             Self::Cannot => "cannot",
             Self::Young => "young",
             Self::Settling => "settling",
+            Self::Sharing => "sharing",
             Self::Stay => "stay",
             Self::Unknown => "unknown",
             Self::Nowhere => "nowhere",
@@ -147,6 +150,7 @@ impl Why {
             Self::Cannot => "the process has a stay reason or is stopped",
             Self::Young => "the process has not used enough CPU time yet",
             Self::Settling => "the process migrated recently",
+            Self::Sharing => "the process uses a small shared object too often to migrate alone",
             Self::Stay => "the stay or lstay switch is set",
             Self::Unknown => "load information for the current node is out of date",
             Self::Nowhere => "no other node can accept the process",

@@ -68,6 +68,9 @@ pub struct RulesView<'a> {
     pub ordered: bool,
     /// It cannot move: it has a stay reason (`/proc/PID/cantmove`).
     pub stays: bool,
+    /// It stands for a family that uses only small shared objects, such as a pool. The members may
+    /// soon depart one by one, which they could not do from another node.
+    pub is_loose_family: bool,
     /// How it is to be seen.
     pub kind: JobKind,
     /// Where it may go, if not everywhere.

@@ -152,6 +152,7 @@ pub fn meaning(word: &str) -> Option<&'static str> {
         "cannot" => "the process has a stay reason or is stopped",
         "young" => "the process has not used enough CPU time yet",
         "settling" => "the process migrated recently",
+        "sharing" => "the process uses a small shared object too often to migrate alone",
         "stay" => "the stay or lstay switch is set",
         "unknown" => "load information for the current node is out of date",
         "nowhere" => "no other node can accept the process",

@@ -188,6 +188,13 @@ fn locks_and_switches_are_obeyed() {
         ..RulesView::default()
     });
     assert_eq!(decide(8, 3, stays).why, Why::Cannot);
+    let pool = with(RulesView {
+        is_loose_family: true,
+        ..RulesView::default()
+    });
+    assert_eq!(decide(8, 3, pool).why, Why::Sharing);
+    let pushed = Some(Why::Memory);
+    assert!(decide(8, 3, ProcessView { pushed, ..pool }).to.is_some());
     for switch in [Status::STAY, Status::LSTAY] {
         let mut cluster = loaded(8, 3);
         let (now, status) = (cluster.now, cluster.node(1).own.status);
