@@ -27,7 +27,9 @@ BATCHES = {
     "sqlite": "for n in 1 2 3 4; do sqlite3 $n.db < orders.sql & done; wait; rm ?.db",
     "compress": "for n in 1 2 3 4; do xz -6 < text | cksum & done; wait",
 }
-FIGURES = tuple("everyday_" + name + run for name in (*BATCHES, "mean") for run in RUNS)
+# These are not part of the mean.
+OTHERS = {"pool_20ms": "python3 pool.py 52 400000"}
+FIGURES = tuple("everyday_" + name + run for name in (*BATCHES, *OTHERS, "mean") for run in RUNS)
 
 
 def as_user(script: str, directory: str = PLACE) -> list[str]:
@@ -46,24 +48,30 @@ def install(cluster: Cluster, source: str) -> None:
 def everyday(bench: Any) -> None:
     """Measures on a cluster of its own."""
     outputs: dict[str, str] = {}
+    scripts = BATCHES | OTHERS
 
     def run(name: str) -> float:
-        seconds, output = timed(bed.cluster, as_user(BATCHES[name]))
-        expect("output of the batch", outputs.setdefault(name, output), output, 1, BATCHES[name])
+        seconds, output = timed(bed.cluster, as_user(scripts[name]))
+        expect("output of the batch", outputs.setdefault(name, output), output, 1, scripts[name])
         return seconds
 
     # The samples with and without the balancer of each batch, by the suffix of the run.
     found: dict[str, list[list[list[float]]]] = {suffix: [] for suffix in RUNS}
     with Testbed(bench, "bench-everyday", prepare=lambda cluster: install(cluster, bench.source)) as bed:
-        for name in BATCHES:
-            if not bench.wants(*(f"everyday_{figure}{suffix}" for figure in (name, "mean") for suffix in RUNS)):
+        for name in scripts:
+            figures = (name, "mean") if name in BATCHES else (name,)
+            if not bench.wants(*(f"everyday_{figure}{suffix}" for figure in figures for suffix in RUNS)):
                 continue
             sides = alternate([functools.partial(bed.first_and_repeated, choice, functools.partial(run, name))
                                for choice in ("on", "off")], bench.samples())
             for index, suffix in enumerate(RUNS):
-                found[suffix].append([[runs[index] for runs in side] for side in sides])
-                bench.result("everyday_" + name + suffix, *found[suffix][-1], "s")
+                samples = [[runs[index] for runs in side] for side in sides]
+                bench.result("everyday_" + name + suffix, *samples, "s")
+                if name in BATCHES:
+                    found[suffix].append(samples)
     for suffix, batches in found.items():
+        if not batches:
+            continue
         means = ([statistics.geometric_mean(sample) for sample in zip(*side, strict=True)]
                  for side in zip(*batches, strict=True))
         bench.result("everyday_mean" + suffix, *means, "s")
