@@ -58,5 +58,5 @@ add("atomics/pool", "A forked worker of multiprocessing.Pool migrates alone and 
     partial(pool, "pool"), cpus=2, slow=True)
 add("atomics/executor", "A spawned worker of ProcessPoolExecutor migrates alone and stays away",
     partial(pool, "executor"), cpus=2, slow=True)
-add("packaged/joblib", "A worker of joblib migrates alone and stays away",
+add("atomics/joblib", "A worker of joblib migrates alone and stays away",
     partial(packaged, partial(pool, "joblib")), cpus=2, long=True)
