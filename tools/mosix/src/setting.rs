@@ -89,8 +89,14 @@ pub const ALL: &[Setting] = &[
     Setting::new(
         "cache",
         "on",
-        "cache the path lookups of guests: on, off, defer (appends too), or verify (test kernels)",
-        Kind::Words(&[("on", "on"), ("off", "off"), ("defer", "defer"), ("verify", "verify")]),
+        "cache lookups and files for guests: on, writethrough, off, or verify (test kernels)",
+        Kind::Words(&[
+            ("on", "on"),
+            ("writethrough", "writethrough"),
+            ("off", "off"),
+            ("defer", "defer"),
+            ("verify", "verify"),
+        ]),
     ),
     Setting::new("nomfs", "0", "do not export files to other nodes (requires oMFS)", Kind::Switch),
     Setting::new(

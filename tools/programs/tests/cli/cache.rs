@@ -24,13 +24,13 @@ fn is_shown_changed_and_applied() {
     let tree = node();
     tree.write(CACHE, "on\n");
     assert!(mosctl(&tree, &["set"]).data().contains("\ncache "));
-    for word in ["off", "defer", "verify", "on"] {
+    for word in ["off", "writethrough", "defer", "verify", "on"] {
         mosctl(&tree, &["set", "cache", word]).data();
         assert_eq!(tree.read(CACHE), format!("{word}\n"));
         assert_eq!(mosctl(&tree, &["set", "cache"]).data(), format!("{word}\n"));
     }
     let text = mosctl(&tree, &["set", "cache", "1"]).failure(2);
-    assert_eq!(text, "mosctl: cache must be one of on, off, defer, verify, not '1'\n");
+    assert_eq!(text, "mosctl: cache must be one of on, writethrough, off, defer, verify, not '1'\n");
     mosctl(&tree, &["apply"]).data();
     assert_eq!(tree.read(CACHE), "off\n");
 }
