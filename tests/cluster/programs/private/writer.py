@@ -45,16 +45,6 @@ def told():
         assert int(os.read(answered, 99)) == 160 * (turn + 1)
 
 
-def endless():
-    """Append until a write fails, and exit with its error number."""
-    append(0, 300)
-    print("ready", flush=True)
-    try:
-        append(300, 1 << 30)
-    except OSError as error:
-        sys.exit(error.errno)
-
-
 os.chdir(sys.argv[1])
 fd = os.open("file", os.O_WRONLY | os.O_CREAT)
-exec(sys.argv[2])  # noqa: S102  # noqa: S102
+exec(sys.argv[2])  # noqa: S102
