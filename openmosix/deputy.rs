@@ -24,6 +24,7 @@ pub(crate) mod mappers;
 pub(crate) mod memory;
 pub(crate) mod mirror;
 mod needs_home;
+pub(crate) mod pipeline;
 mod recall;
 pub(crate) mod receive;
 mod reply;
@@ -217,6 +218,8 @@ impl Deputy {
             mm: self.mm(),
             files: &self.files,
             window: &self.window,
+            holds: &self.mirror.holds,
+            node: self.node,
         }
     }
 
@@ -354,7 +357,7 @@ impl Deputy {
 
     /// Ends this thread of the guest.
     pub(crate) fn dismiss_thread(&self) {
-        self.local.end();
+        self.local.dismiss(&self.mirror.holds);
         match self.stream.send(0, &Kill {}) {
             Ok(()) => pool::keep(&self.stream),
             // The guest treats the end of the stream like `Kill`.

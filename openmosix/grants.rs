@@ -4,9 +4,12 @@
 //!
 //! oMFS grants blocking leases through [`locked`]. Deputies grant the
 //! [non-blocking](crate::lease::nonblocking) ones, which pin nothing: evicting an inode breaks
-//! its lease, so the inode cache bounds their number, and they never keep a mount busy.
+//! its lease, so the inode cache bounds their number, and they never keep a mount busy. Deputies
+//! also take the [`exclusive`] ones.
 
+pub(crate) mod exclusive;
 pub(crate) mod pins;
+pub(crate) mod pipes;
 
 use crate::{
     lease::{
@@ -97,6 +100,7 @@ pub(crate) struct LeaseState {
     /// The files for which blocking leases are not offered at present.
     pub(crate) backoffs: KVVec<RecentConflict>,
     pins: pins::PinTable,
+    exclusive: exclusive::ExclusiveTable,
 }
 
 impl LeaseState {
@@ -112,7 +116,8 @@ impl LeaseState {
     /// Returns the marks that the table's entries for `inode` require.
     pub(crate) fn marks(&mut self, inode: &VfsInode) -> LeaseMarks {
         LeaseMarks {
-            blocking: self.table.has_leases(inode.key()),
+            blocking: self.table.has_leases(inode.key())
+                || self.exclusive.get(&inode.key()).is_some(),
             nonblocking: self.table.nonblocking.find(inode.key()).is_some()
                 || self.pins.watches(inode.key()),
         }
@@ -149,6 +154,7 @@ pub(crate) fn start() -> Result {
         table: LeaseTable::default(),
         backoffs: KVVec::from_elem(RecentConflict::default(), CONTENTION_ENTRIES, GFP_KERNEL)?,
         pins: pins::PinTable::default(),
+        exclusive: RBTree::new(),
     };
     state.table.nonblocking.start_at(origin);
     LEASES.populate(KBox::pin_init(
@@ -158,6 +164,7 @@ pub(crate) fn start() -> Result {
         }),
         GFP_KERNEL,
     )?);
+    pipes::start()?;
     pins::start()
 }
 

@@ -155,6 +155,10 @@ pub(crate) struct Guest {
     cpu_clock: HomeCpuClock,
     home: HomeTraits,
     fs_version: local::FsVersion,
+    /// Distinguishes the file contents that only the threads of this process may use.
+    content_part: u64,
+    /// The only thread sleeps on a local pipe.
+    awaits_pipe: Atomic<bool>,
     /// The fields of [`CallTotals`].
     local_calls: Atomic<u64>,
     overhead_ns: Atomic<u64>,
@@ -220,6 +224,8 @@ impl Guest {
                 cpu_clock: HomeCpuClock::new(),
                 home,
                 fs_version: local::FsVersion::new(),
+                content_part: crate::grants::next_id(),
+                awaits_pipe: Atomic::new(false),
                 local_calls: Atomic::new(0),
                 overhead_ns: Atomic::new(0),
                 binding <- CpuBinding::new(),

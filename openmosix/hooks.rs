@@ -530,6 +530,12 @@ pub(crate) unsafe extern "C" fn openmosix_await_descriptors(task: *mut bindings:
     pins::await_descriptors(unsafe { &*task.cast::<Task>() });
 }
 
+/// C: `openmosix_recall_pipe()`. Before a task gets a descriptor for a pipe; may sleep.
+#[export]
+pub(crate) extern "C" fn openmosix_recall_pipe(key: u64) -> bool {
+    grants::pipes::recall(key)
+}
+
 /// C: `openmosix_write()`. Writing a file of `/proc/PID`; may sleep.
 ///
 /// # Safety

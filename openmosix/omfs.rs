@@ -276,7 +276,13 @@ impl FileSystem for Omfs {
     }
 
     fn admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> Result<i64> {
-        server::leases::admit(inode, LeaseMode::new(write), kind, wait_ms)
+        let mode = LeaseMode::new(write);
+        // A guest does not cache the names or the attributes of a private file.
+        let changes_metadata = write && kind == crate::sys::mfs::ACCESS_METADATA;
+        if !changes_metadata && !crate::grants::exclusive::admit(inode.key(), mode, wait_ms) {
+            return Err(EAGAIN);
+        }
+        server::leases::admit(inode, mode, kind, wait_ms)
     }
 
     fn vacate(sb: &VfsSuper, mount: Option<&VfsPath>) {

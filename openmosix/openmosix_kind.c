@@ -14,7 +14,7 @@
  * The version of the format of process images and forwarded calls. Host tests
  * read this line; see "Versions" in Documentation/openmosix/internals/wire.rst.
  */
-static const u32 format = 17;
+static const u32 format = 18;
 
 /* Hash the offsets of the vDSO functions, because programs keep pointers to them. */
 static void hash_vdso(struct sha256_ctx *hash)

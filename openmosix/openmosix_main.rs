@@ -126,6 +126,7 @@ fn start() -> Result {
     migrate::depart::family::start()?;
     deputy::table::start()?;
     deputy::local::start()?;
+    deputy::pipeline::start(placement::follow);
     guest::table::start()?;
     guest::local::start()?;
     cluster::sleep::start(guest::stop_clocks)?;

@@ -24,7 +24,8 @@ use run::Loop;
 
 pub(crate) use decide::{
     at_exec,
-    decide_now, //
+    decide_now,
+    follow, //
 };
 
 static LOOP: SetOnce<Arc<Loop>> = SetOnce::new();

@@ -51,6 +51,8 @@ pub(crate) mod mm;
 pub(crate) mod monitor;
 pub(crate) mod names;
 pub(crate) mod pages;
+pub(crate) mod pipes;
+pub(crate) mod private_file;
 pub(crate) mod proc;
 pub(crate) mod proc_stream;
 pub(crate) mod process_scan;

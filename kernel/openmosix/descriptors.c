@@ -16,9 +16,7 @@
 #include <linux/openmosix/names.h>
 #include <linux/openmosix/recorder.h>
 #include <linux/pid.h>
-#include <linux/quotaops.h>
 #include <linux/siphash.h>
-#include <linux/statfs.h>
 #include <linux/task_work.h>
 #include <linux/uio.h>
 
@@ -28,20 +26,17 @@
 /* The events that a replay cannot generate, or that must precede the access. */
 #define SYNCHRONOUS_EVENTS	(FS_ACCESS | ALL_FSNOTIFY_PERM_EVENTS)
 
-/* With less free space, or this close to the largest size, each write reports its own error. */
-#define WRITE_MARGIN		SZ_64M
-
 /* The deletion of a pinned file frees its blocks at once from this size on, or below this space. */
 #define LARGE_FILE		SZ_1M
 #define SHORT_SPACE		SZ_64M
 #define SHORT_INODES		SZ_1K
 
 /**
- * openmosix_owns_descriptors - check that only the current task can change its descriptor table
+ * openmosix_owns_descriptors - check that no other process shares the current descriptor table
  */
 bool openmosix_owns_descriptors(void)
 {
-	return thread_group_empty(current) && atomic_read(&current->files->count) == 1;
+	return atomic_read(&current->files->count) == get_nr_threads(current);
 }
 
 /* The number of open files is private to the VFS, so try an allocation. */
@@ -135,7 +130,10 @@ void __openmosix_note_marks(u32 mask)
 		openmosix_change_node_version();
 }
 
-static bool has_file_leases(struct inode *inode)
+/**
+ * openmosix_has_file_leases - check whether a program has an F_SETLEASE lease on @inode
+ */
+bool openmosix_has_file_leases(struct inode *inode)
 {
 	struct file_lock_context *context = locks_inode_context(inode);
 
@@ -166,7 +164,7 @@ bool openmosix_describe_descriptor(u32 fd, struct openmosix_open_file *out)
 	struct file *file = fd_file(f);
 
 	if (!file || openmosix_updates_atime(&file->f_path) ||
-	    openmosix_is_watched(&file->f_path) || has_file_leases(file_inode(file)))
+	    openmosix_is_watched(&file->f_path) || openmosix_has_file_leases(file_inode(file)))
 		return false;
 	*out = (struct openmosix_open_file){
 		.id = openmosix_file_id(file),
@@ -254,89 +252,19 @@ int openmosix_reopen(const struct path *path, u32 fd, u32 flags)
 }
 
 /**
- * openmosix_count_reads - add the guest's local reads to the current task's /proc/PID/io
+ * openmosix_count_io - add the guest's local reads or writes to the current task's /proc/PID/io
+ * @is_write: the direction
  * @calls: the number of calls
- * @bytes: the bytes that they have returned
+ * @bytes: the bytes that they have transferred
  *
  * Both may wrap, which subtracts the reads that have only filled the cache of the guest's node.
  */
-void openmosix_count_reads(u64 calls, u64 bytes)
+void openmosix_count_io(bool is_write, u64 calls, u64 bytes)
 {
 #ifdef CONFIG_TASK_XACCT
-	current->ioac.syscr += calls;
-	current->ioac.rchar += bytes;
+	*(is_write ? &current->ioac.syscw : &current->ioac.syscr) += calls;
+	*(is_write ? &current->ioac.wchar : &current->ioac.rchar) += bytes;
 #endif
-}
-
-/* XFS and Btrfs do not use the generic quota code. Btrfs has no interface to ask. */
-static bool may_have_quotas(struct super_block *sb)
-{
-	struct qc_state state = {};
-
-	if (sb_any_quota_loaded(sb) || sb->s_magic == BTRFS_SUPER_MAGIC)
-		return true;
-	if (sb->s_magic != XFS_SUPER_MAGIC || !sb->s_qcop || sb->s_qcop->get_state(sb, &state))
-		return false;
-	return (state.s_state[USRQUOTA].flags | state.s_state[GRPQUOTA].flags |
-		state.s_state[PRJQUOTA].flags) & QCI_LIMITS_ENFORCED;
-}
-
-static bool is_plain_append(struct file *file)
-{
-	struct inode *inode = file_inode(file);
-	loff_t size = i_size_read(inode);
-
-	return file->f_mode & FMODE_WRITE && S_ISREG(inode->i_mode) && !IS_SYNC(inode) &&
-	       (file->f_flags & (O_DIRECT | O_DSYNC | O_LARGEFILE)) == O_LARGEFILE &&
-	       (file->f_flags & O_APPEND || file->f_pos == size) &&
-	       size < inode->i_sb->s_maxbytes - WRITE_MARGIN && openmosix_reports_changes(inode);
-}
-
-/**
- * openmosix_may_defer_writes - check whether the guest may complete appends to a descriptor
- * @fd: a descriptor of the current task
- */
-bool openmosix_may_defer_writes(u32 fd)
-{
-	CLASS(fd, f)(fd);
-	struct file *file = fd_file(f);
-	struct kstatfs space;
-
-	return file && is_plain_append(file) && file_count(file) == 1 &&
-	       !mapping_mapped(file->f_mapping) && !openmosix_is_watched(&file->f_path) &&
-	       rlimit(RLIMIT_FSIZE) == RLIM_INFINITY &&
-	       !may_have_quotas(file_inode(file)->i_sb) && !vfs_statfs(&file->f_path, &space) &&
-	       (!space.f_blocks || space.f_bavail * space.f_bsize >= WRITE_MARGIN);
-}
-
-/**
- * openmosix_replay_write - write data that the guest has accepted from the program
- * @fd: a descriptor for which openmosix_may_defer_writes() has succeeded
- * @data: the data
- * @len: its length, not 0
- * @calls: the number of calls to account
- *
- * Return: the number of bytes written, which is not 0, or a negative error.
- */
-int openmosix_replay_write(u32 fd, const void *data, size_t len, u32 calls)
-{
-	CLASS(fd_pos, f)(fd);
-	struct file *file = fd_file(f);
-	loff_t pos;
-	int done;
-
-	if (!file)
-		return -EBADF;
-	pos = file->f_pos;
-	done = kernel_write(file, data, len, &pos) ?: -EIO;
-	if (done < 0)
-		return done;
-	file->f_pos = pos;
-#ifdef CONFIG_TASK_XACCT
-	/* kernel_write() has counted one call. */
-	current->ioac.syscw += calls - 1ULL;
-#endif
-	return done;
 }
 
 /**

@@ -470,6 +470,70 @@ int openmosix_write_cached(u16 node, const struct openmosix_file_ref *file_ref, 
 	return ret;
 }
 
+/* Returns the cached page at @index, with a reference. If @is_known, creates it with zeros. */
+static struct folio *page_to_update(struct address_space *mapping, pgoff_t index, bool is_known)
+{
+	struct folio *folio = __filemap_get_folio(mapping, index, FGP_ACCESSED, 0);
+
+	if (!IS_ERR(folio))
+		return folio;
+	folio = is_known ? filemap_alloc_folio(mapping_gfp_mask(mapping) | __GFP_NORETRY | __GFP_ZERO,
+					       0, NULL) : NULL;
+	if (folio)
+		cache_page(mapping, folio, index, 0);
+	return folio;
+}
+
+/**
+ * openmosix_update_cached - apply a write to the cache of a private file on a home node
+ * @node: the home node
+ * @file_ref: the file and its version, which only the current task uses
+ * @offset: the position of the data in the file
+ * @data: the data
+ * @len: its size
+ * @size: the size of the file before the write
+ *
+ * A missing page is added only if its whole content is known.
+ */
+void openmosix_update_cached(u16 node, const struct openmosix_file_ref *file_ref, u64 offset,
+			     const void *data, size_t len, u64 size)
+{
+	/* This fails only if nothing is cached. */
+	struct inode *inode = get_home_inode(node, file_ref);
+
+	while (inode && len) {
+		size_t start = offset_in_page(offset), part = min(len, PAGE_SIZE - start);
+		bool is_known = offset - start >= size ||
+				(!start && (part == PAGE_SIZE || offset + part >= size));
+		struct folio *folio = page_to_update(inode->i_mapping, offset >> PAGE_SHIFT, is_known);
+
+		if (folio) {
+			memcpy_to_folio(folio, start, data, part);
+			folio_put(folio);
+		}
+		offset += part;
+		data += part;
+		len -= part;
+	}
+	iput(inode);
+}
+
+/**
+ * openmosix_forget_cached - drop the cached pages of a private file that overlap a range
+ * @node: the home node
+ * @file_ref: the file and its version
+ * @start: the first byte
+ * @end: the byte after the last one
+ */
+void openmosix_forget_cached(u16 node, const struct openmosix_file_ref *file_ref, u64 start, u64 end)
+{
+	struct inode *inode = start < end && end <= LLONG_MAX ? get_home_inode(node, file_ref) : NULL;
+
+	if (inode)
+		truncate_inode_pages_range(inode->i_mapping, start & PAGE_MASK, (end - 1) | ~PAGE_MASK);
+	iput(inode);
+}
+
 /* Return the next home file that the current guest maps in the range, with a reference. */
 static struct file *next_file(unsigned long *start, unsigned long end)
 {

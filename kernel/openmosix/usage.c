@@ -7,6 +7,7 @@
 #include <linux/major.h>
 #include <linux/mm.h>
 #include <linux/once.h>
+#include <linux/openmosix/private_file.h>
 #include <linux/openmosix/usage.h>
 #include <linux/pipe_fs_i.h>
 #include <linux/posix-timers.h>
@@ -120,7 +121,7 @@ static int is_read_at_home(const void *unused, struct file *file, unsigned int f
 	if (pipe)
 		return data_race(pipe->tail) != 0;
 	if (S_ISREG(inode->i_mode))
-		return !!(file->f_mode & FMODE_WRITE);
+		return file->f_mode & FMODE_WRITE && !openmosix_may_be_private(file);
 	if (S_ISCHR(inode->i_mode))
 		return imajor(inode) == MEM_MAJOR && inode->i_rdev != NULL_DEVICE;
 	return S_ISBLK(inode->i_mode) || (S_ISSOCK(inode->i_mode) && fd > 2);
@@ -198,6 +199,10 @@ void openmosix_sample(struct task_struct *task, struct openmosix_usage *out)
 	if (task->mm) {
 		out->resident = needed_bytes(task->mm);
 		out->peak = (u64)get_mm_hiwater_rss(task->mm) << PAGE_SHIFT;
+		if (thread_group_empty(task)) {
+			out->writes_files = mm_flags_test(MMF_OPENMOSIX_WRITES, task->mm);
+			out->updates_files = mm_flags_test(MMF_OPENMOSIX_UPDATES, task->mm);
+		}
 	}
 	out->program = program_id(task);
 	task_unlock(task);

@@ -16,6 +16,7 @@
 #include <linux/magic.h>
 #include <linux/mm.h>
 #include <linux/openmosix/hooks/mm.h>
+#include <linux/openmosix/pipes.h>
 #include <linux/openmosix/recorder.h>
 #include <linux/openmosix/shared.h>
 #include <linux/openmosix/vma.h>
@@ -181,6 +182,8 @@ int __openmosix_recall_file(struct inode *inode, bool write)
 
 	/* The caller has taken its reference; see openmosix_delegate(). */
 	smp_mb();
+	if (S_ISFIFO(inode->i_mode))
+		return openmosix_await_pipe(inode);
 	while ((mm = openmosix_delegatee(inode->i_mapping))) {
 		/* A deputy cannot return while it waits for its recorder, which needs no new data. */
 		if (!write && openmosix_is_answering())

@@ -16,8 +16,10 @@ pub(crate) enum CacheMode {
     /// This node's processes and this node's guests forward every lookup.
     Off,
     On,
-    /// Like `On`, and this node's processes defer appends while they are away.
+    /// Another name for `On`.
     Defer,
+    /// Like `On`, but this node's processes forward every write to a file.
+    WriteThrough,
     /// Guests forward every lookup, and compare the result with the cached answer.
     Verify,
 }
@@ -29,6 +31,7 @@ pub(crate) fn mode() -> CacheMode {
     match MODE.load(Relaxed) {
         mode if mode == CacheMode::On as u32 => CacheMode::On,
         mode if mode == CacheMode::Defer as u32 => CacheMode::Defer,
+        mode if mode == CacheMode::WriteThrough as u32 => CacheMode::WriteThrough,
         mode if mode == CacheMode::Verify as u32 => CacheMode::Verify,
         _ => CacheMode::Off,
     }

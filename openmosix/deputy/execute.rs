@@ -142,7 +142,9 @@ impl Deputy {
             }
         };
         let is_carried = call.flags.contains(CallFlag::Carried);
-        let (result, execution) = match self.settle(process, &call, transferred)? {
+        header.is_repeated = !(self.local).before_call(&self.home_side(process), nr, &args)?;
+        let preset = transferred.or(header.is_repeated.then_some(EAGAIN.to_errno().into()));
+        let (result, execution) = match self.settle(process, &call, preset)? {
             Some(settled) => settled,
             None if syscall::route(nr.into(), &args) == Route::Special(Special::SetLimit) => {
                 let run = || self.run(process, frame, nr, &args, is_carried);
@@ -150,6 +152,7 @@ impl Deputy {
             }
             None => self.run(process, frame, nr, &args, is_carried)?,
         };
+        self.local.after_call(&self.home_side(process), nr, &args);
         if result == 0 && syscall::operation(nr) == CallOp::Exec {
             // The window of a `vfork()` child stays in the parent's address space, where the parent
             // unmaps it.
@@ -174,6 +177,9 @@ impl Deputy {
         self.report(process, call.totals);
         self.replay(process, call.journal)?;
         self.local.end();
+        if call.done != 0 {
+            self.thread.continue_after(call.nr, &call.args, call.done);
+        }
         self.pages.close_left();
         self.flush_unused_copies(process)?;
         self.charge(call.cpu_ns);
@@ -237,17 +243,17 @@ impl Deputy {
             })
     }
 
-    /// Returns the result of a call that does not run here, as when the guest has `transferred` its
-    /// data.
+    /// Returns the result of a call that does not run here, such as the `preset` one of a direct
+    /// transfer.
     fn settle(
         &self,
         process: &Process,
         call: &Call<'_>,
-        transferred: Option<i64>,
+        preset: Option<i64>,
     ) -> Result<Option<(i64, CallExecution)>> {
         // If the return for this call has failed, the call runs here unless that is unsafe.
         let is_retry = self.dialogue(DeputyDialogue::begin_call);
-        if let Some(result) = transferred {
+        if let Some(result) = preset {
             return Ok(Some((result, CallExecution::InPlace)));
         }
         let is_unwanted = !is_retry && self.call_prefers_home(process, call);

@@ -2,6 +2,7 @@
 
 //! Home's record of the per-process state of a guest. The deputies of all threads share it.
 
+use super::local::ThreadHolds;
 use crate::{
     process::{
         clock::ClockBase,
@@ -30,7 +31,7 @@ use kernel::{
     },
 };
 
-/// The settings that a guest has received, and the totals that it has reported.
+/// The settings and descriptors that a guest has received, and the totals that it has reported.
 #[pin_data]
 pub(crate) struct GuestMirror {
     /// `None` while a call of the guest changes the limits.
@@ -42,6 +43,8 @@ pub(crate) struct GuestMirror {
     pub(super) slept_ns: Atomic<i64>,
     local_calls: Atomic<u64>,
     overhead_ns: Atomic<u64>,
+    #[pin]
+    pub(super) holds: ThreadHolds,
 }
 
 impl GuestMirror {
@@ -53,6 +56,7 @@ impl GuestMirror {
             slept_ns: Atomic::new(base.slept_ns),
             local_calls: Atomic::new(0),
             overhead_ns: Atomic::new(0),
+            holds <- ThreadHolds::new(),
         });
         Arc::pin_init(mirror, GFP_KERNEL)
     }

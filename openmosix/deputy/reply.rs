@@ -27,6 +27,15 @@ use crate::{
             ReplyFlag,
             MAX_CONTENT, //
         },
+        codec::Field,
+        pipes::{
+            PipeEnd,
+            MAX_PIPES, //
+        },
+        private::{
+            PrivateFile,
+            MAX_PRIVATE_FILES, //
+        },
         List, //
     }, //
 };
@@ -44,6 +53,9 @@ pub(super) struct CallHeader {
     received_ns: i64,
     /// A signal may have cut the output short, so it must not be cached.
     pub(super) was_signalled: bool,
+    pub(super) is_pipe_ready: bool,
+    /// The call has not run, because its pipe has been lent.
+    pub(super) is_repeated: bool,
 }
 
 impl CallHeader {
@@ -57,6 +69,8 @@ impl CallHeader {
             data_len: call.data.len(),
             received_ns: machine::now_ns(),
             was_signalled: false,
+            is_pipe_ready: call.flags.contains(CallFlag::PipeReady),
+            is_repeated: false,
         }
     }
 }
@@ -90,15 +104,23 @@ impl Deputy {
             | ReplyFlag::Quiet.only_if(signal::is_quiet());
         let vma = self.new_mapping(call.nr, end.result).unwrap_or_default();
         let pidfd = self.pidfd(call.nr, args, end.result);
-        let grant = self.local.grant(&self.home_side(process), call, args, end);
-        flags |= grant.permit.flags() | ReplyFlag::IsDirect.only_if(grant.is_direct);
+        let mut data = core::mem::take(&mut *self.outbox.lock());
+        let grant = (self.local).grant(&self.home_side(process), call, args, end, &mut data);
+        flags |= grant.permit.flags()
+            | ReplyFlag::IsDirect.only_if(grant.is_direct)
+            | ReplyFlag::DescriptorsLost.only_if(grant.has_lost_descriptors)
+            | ReplyFlag::Repeat.only_if(call.is_repeated);
         if grant.direct.is_some() {
             self.state.lock().files.is_urgent = true;
         }
-        let mut data = core::mem::take(&mut *self.outbox.lock());
         process.calls().add_forwarded(call.data_len + data.len());
         let opened = grant.cached.as_ref().filter(|_| call.wants_content);
-        let content_len = opened.map_or(0, |file| append_content(end.result, file, &mut data));
+        let content_len = match opened {
+            Some(file) => append_content(end.result, file, &mut data),
+            None => grant.pipes.content_len as u32,
+        };
+        let mut private = [0; MAX_PRIVATE_FILES * <PrivateFile as Field<'_>>::MIN];
+        let mut pipes = [0; MAX_PIPES * <PipeEnd as Field<'_>>::MIN];
         // Last, so that the notices cover every change of which the reply can tell the guest.
         let (latest_notice, notices) = grants::notices_after(call.notices_seen);
         if notices.is_none() {
@@ -125,9 +147,15 @@ impl Deputy {
             free_descriptors: grant.free_descriptors,
             file: grant.cached,
             direct: grant.direct,
+            private: List::encode(grant.private.iter().flatten(), &mut private)?,
+            pipes: List::encode(grant.pipes.ends.iter().flatten(), &mut pipes)?,
             content_len,
             data: &[],
         };
-        self.stream.send_with(call.seq, &reply, &data)
+        self.stream.send_with(call.seq, &reply, &data)?;
+        if let Some((transfer, len)) = grant.relayed {
+            self.count_relayed(&transfer, len);
+        }
+        Ok(())
     }
 }

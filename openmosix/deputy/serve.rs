@@ -105,7 +105,7 @@ pub(super) fn await_frame(deputy: &Deputy, process: &Process, wait: DeputyWait) 
 
 /// Makes the last deferred writes of a process that has been killed and is exiting.
 pub(super) fn drain_writes(deputy: &Deputy, process: &Process) -> Result {
-    if deputy.local.resume_writes()? {
+    if deputy.local.resume_writes(Deadline::ms(DRAIN_MS))? {
         deputy.stream.send(0, &life::Pause {})?;
         await_frame(deputy, process, DeputyWait::LastWrites)?;
     }
@@ -317,7 +317,7 @@ impl<'a> ReceiveLoop<'a> {
     /// Does with the last frame before the death of the process what its exit would do.
     fn keep_writes(&self, frame: Frame) -> Result {
         match DeputyWait::LastWrites.use_of(frame.kind()) {
-            FrameUse::Handle => return self.deputy.local.replay_writes(frame),
+            FrameUse::Handle => return self.deputy.local.replay_writes(frame, Deadline::NEVER),
             FrameUse::End => self.deputy.local.end_writes(),
             FrameUse::Ignore | FrameUse::Refuse => {}
         }
@@ -367,11 +367,14 @@ impl<'a> ReceiveLoop<'a> {
                 }
                 entries => deputy.replay(process, entries),
             },
-            Kind::Writes if wait == DeputyWait::LastWrites => deputy.local.replay_writes(frame),
+            Kind::Writes if wait == DeputyWait::LastWrites => {
+                deputy.local.replay_writes(frame, Deadline::ms(DRAIN_MS))
+            }
             Kind::Writes => {
-                deputy.local.replay_writes(frame)?;
+                deputy.local.replay_writes(frame, Deadline::NEVER)?;
                 self.die_if_killed()
             }
+            Kind::PipeReturn => deputy.local.take_pipe(&frame.read()?),
             Kind::Paused => {
                 let paused = frame.read()?;
                 drop(frame);

@@ -7,6 +7,7 @@
 
 use super::bandwidth::BandwidthState;
 use crate::{
+    balance::pipeline::RelayMeter,
     dialogue::deputy::DeputyDialogue,
     syscall::Args, //
 };
@@ -19,6 +20,8 @@ pub(super) struct DeputyState {
     pub(super) timers: Timers,
     pub(super) files: FileState,
     pub(super) bandwidth: BandwidthState,
+    /// The reads of the standard input, and the writes to the standard output.
+    pub(super) relayed: [RelayMeter; 2],
     /// The current call works on [copies](super::copies) beside other threads.
     pub(super) uses_copies: bool,
     /// The call of the latest seccomp query, if the filters have allowed it.

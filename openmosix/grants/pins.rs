@@ -14,7 +14,10 @@
 
 mod holder;
 
-pub(crate) use holder::JournalHolder;
+pub(crate) use holder::{
+    JournalHolder,
+    PermitHandle, //
+};
 
 use super::{
     invalidate_all,
@@ -516,17 +519,17 @@ pub(crate) fn await_descriptors(deputy: &Task) {
     let Some(pins) = PINS.as_ref() else {
         return;
     };
-    let is_holder = |it: &&Arc<HolderState>| it.deputy.as_ptr() == deputy.as_ptr();
-    let Some(holder) = pins.holders.lock().iter().find(is_holder).cloned() else {
+    let is_thread = |it: &&Arc<HolderState>| it.deputy.tgid() == deputy.tgid();
+    if !pins.holders.lock().iter().any(|it| is_thread(&it)) {
         return;
-    };
-    // The guest learns of this with its next reply, if it is not paused before.
+    }
+    // A guest learns of this with its next reply, if it is not paused before.
     invalidate_all();
     let epoch = next_epoch();
-    holder.request(epoch);
-    // The wait ends at the latest when the deputy has lost its guest.
-    let has_advanced = || holder.epoch.load(Acquire) >= epoch;
-    let _ = pins
-        .advanced
-        .wait(Wait::Killable, Deadline::NEVER, has_advanced);
+    let next = || {
+        let holders = pins.holders.lock();
+        let mut threads = holders.iter().filter(is_thread);
+        threads.find(|it| it.epoch.load(Acquire) < epoch).cloned()
+    };
+    while next().is_some_and(|holder| PermitHandle(holder).await_recall().is_ok()) {}
 }

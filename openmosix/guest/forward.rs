@@ -6,6 +6,7 @@ use super::{
     dispatch::CallOutcome,
     local::{
         CallPreamble,
+        Completion,
         LocalAttempt,
         OutgoingCall, //
     },
@@ -61,18 +62,22 @@ impl GuestThread {
         let mut buffer = LazyVec::default();
         let call = match self.local.try_call(nr, args, &mut buffer)? {
             LocalAttempt::Done(result) => return Ok(CallOutcome::Result(result)),
-            LocalAttempt::Forward(_) if signal::pending() => return Ok(CallOutcome::Repeat),
+            LocalAttempt::Forward(call) if call.done == 0 && signal::pending() => {
+                return Ok(CallOutcome::Repeat)
+            }
             LocalAttempt::Forward(call) => call,
         };
-        let mut answer = Ok(None);
+        let mut answer = Ok(Completion::Forward);
         self.round_trip(&call, regs, |reply, _| {
             answer = self.local.complete(&call, reply);
             reply.result
         })?;
         match answer? {
-            Some(result) => Ok(CallOutcome::Result(result)),
-            None if signal::pending() => Ok(CallOutcome::Repeat),
-            None => self.forward(nr, args, regs).map(CallOutcome::Result),
+            Completion::Done(result) => Ok(CallOutcome::Result(result)),
+            Completion::Forward if !signal::pending() => {
+                self.forward(nr, args, regs).map(CallOutcome::Result)
+            }
+            Completion::Forward | Completion::Repeat => Ok(CallOutcome::Repeat),
         }
     }
 
@@ -128,7 +133,7 @@ impl GuestThread {
         let mut reply = frame.read()?;
         let content = reply.take_content()?;
         self.local
-            .after_reply(call, &sent.preamble, &reply, content);
+            .after_reply(call, &sent.preamble, &reply, content)?;
         let overhead_ns = waited_ns.saturating_sub(reply.home_ns);
         self.guest.overhead_ns.add(overhead_ns, Relaxed);
         self.guest
@@ -167,6 +172,7 @@ impl GuestThread {
                 | CallFlag::WantsView.only_if(preamble.wants_view)
                 | CallFlag::WantsContent.only_if(preamble.wants_content)
                 | CallFlag::Starved.only_if(call.is_starved)
+                | CallFlag::PipeReady.only_if(call.is_pipe_ready())
                 | CallFlag::HasSignals.only_if(self.has_signals()),
             args: call.args,
             blocked: signal::blocked(),
@@ -177,6 +183,7 @@ impl GuestThread {
             totals: self.guest.totals(),
             notices_seen: preamble.notices_seen(),
             direct_len: call.direct_len(),
+            done: call.done,
             memory: self.memory_usage(call.nr),
             journal: preamble.journal()?,
             data: &[],

@@ -10,21 +10,20 @@
 //!    └──▶ OutgoingCall ──▶ before_send ──▶ await_reply ──▶ after_reply ──▶ complete
 //! ```
 //!
-//! Locks: only the thread itself takes `LocalCalls::state` and `LocalCalls::appends`, but also in
+//! Locks: only the thread itself takes `LocalCalls::state` and `LocalCalls::writes`, but also in
 //! page faults. Both are leaves, and neither is held across an access to user memory.
 
-mod appends;
 mod cached;
 mod direct;
 mod journal;
 mod layout;
 mod names;
 mod outgoing;
+mod pipes;
+mod private;
+mod shared_pipe;
 
-pub(crate) use names::{
-    counters,
-    start, //
-};
+pub(crate) use names::counters;
 pub(super) use names::{
     suspend,
     FsVersion, //
@@ -79,7 +78,6 @@ use crate::{
         List, //
     }, //
 };
-use appends::DeferredAppends;
 use cached::CachedAttempt;
 use core::mem::take;
 use journal::{
@@ -97,6 +95,14 @@ use kernel::{
     },
 };
 use outgoing::CallPurpose;
+use pipes::AttachedEnds;
+use private::WriteLog;
+
+/// Initializes this module.
+pub(crate) fn start() -> Result {
+    names::start()?;
+    shared_pipe::start()
+}
 
 /// The result of [`LocalCalls::try_call`].
 #[expect(
@@ -108,6 +114,16 @@ pub(super) enum LocalAttempt<'a> {
     Done(i64),
     /// The call needs this round trip.
     Forward(OutgoingCall<'a>),
+}
+
+/// The result of [`LocalCalls::complete`].
+pub(super) enum Completion {
+    /// The program's call has this result.
+    Done(i64),
+    /// The round trip has not served the program's call, which must be forwarded as it is.
+    Forward,
+    /// The guest can now complete that call on its own.
+    Repeat,
 }
 
 /// The part of a [`Call`](crate::wire::call::Call) that concerns local calls.
@@ -140,6 +156,7 @@ struct LocalState {
     hints: DirectHints,
     /// Allocated with the first permit.
     journal: Option<KBox<JournalState>>,
+    pipes: AttachedEnds,
 }
 
 /// The local calls of one thread.
@@ -153,7 +170,7 @@ pub(super) struct LocalCalls {
     #[pin]
     state: SpinLock<LocalState>,
     #[pin]
-    appends: Mutex<DeferredAppends>,
+    writes: Mutex<WriteLog>,
     #[pin]
     direct: DirectClient,
 }
@@ -172,7 +189,7 @@ impl LocalCalls {
             rpc,
             is_vfork_child,
             state <- new_spinlock!(LocalState::default(), "LocalCalls::state"),
-            appends <- new_mutex!(DeferredAppends::default(), "LocalCalls::appends"),
+            writes <- new_mutex!(WriteLog::default(), "LocalCalls::writes"),
             direct <- DirectClient::new(),
         })
     }
@@ -189,6 +206,9 @@ impl LocalCalls {
         args: &Args,
         buffer: &'a mut KVVec<u8>,
     ) -> Result<LocalAttempt<'a>> {
+        if let Some(used) = self.used_end(nr, args) {
+            return self.try_pipe(used, nr, args, buffer);
+        }
         let now_ms = now_ms();
         let result = match self.with_table(|table| table.dispatch(nr, args, now_ms)) {
             Some(LocalRoute::Cached) => match self.try_cached(nr, args)? {
@@ -199,7 +219,7 @@ impl LocalCalls {
                 CachedAttempt::Unsuitable => None,
             },
             Some(LocalRoute::Direct(call, file)) => self.transfer(&call, &file),
-            Some(LocalRoute::Append) => self.append(args),
+            Some(LocalRoute::Write(call)) => self.defer_write(&call)?,
             Some(LocalRoute::Moved(position)) => {
                 self.schedule_flush();
                 Some(position as i64)
@@ -217,11 +237,15 @@ impl LocalCalls {
 
     /// Returns to home the descriptors that `call` may affect, and the journal.
     pub(super) fn before_send(&self, call: &OutgoingCall<'_>) -> Result<CallPreamble> {
+        let release = ReleaseScope::Before(call.nr, &call.args);
+        if !matches!(call.purpose, CallPurpose::Pipe { .. }) {
+            self.return_pipes(release.pipes())?;
+        }
         Ok(CallPreamble {
             wants_view: self.wants_view(call),
             wants_content: call.lookup().is_some_and(|it| it.wants_content),
             ticket: self.cache_ticket()?,
-            entries: self.take_entries(ReleaseScope::Before(call.nr, &call.args))?,
+            entries: self.take_entries(release)?,
         })
     }
 
@@ -229,15 +253,15 @@ impl LocalCalls {
     fn wants_view(&self, call: &OutgoingCall<'_>) -> bool {
         let starts_journal = || {
             let replayed_for = syscall::entry(call.nr.into()).and_then(|it| it.replayed_for);
-            (may_hand_over(call.nr)
-                || DataCall::parse(call.nr, &call.args).is_some()
+            (DataCall::parse(call.nr, &call.args).is_some()
                 || replayed_for == Some(Replayed::Layout))
                 && self.guest.is_isolated(&self.process)
         };
         caching::mode() != CacheMode::Off
             && (matches!(call.purpose, CallPurpose::Lookup(_))
                 || self.view().is_some()
-                || self.permit().journal
+                || self.permit().reads
+                || may_hand_over(call.nr) && !self.guest.has_family_shmem()
                 || starts_journal())
     }
 
@@ -264,7 +288,7 @@ impl LocalCalls {
         preamble: &CallPreamble,
         reply: &Reply<'_>,
         content: &[u8],
-    ) {
+    ) -> Result {
         let (nr, args) = (call.nr, &call.args);
         self.update_cache(&preamble.ticket, reply, call.lookup());
         if let Some(file) = reply.file.as_ref().filter(|_| !content.is_empty()) {
@@ -272,7 +296,8 @@ impl LocalCalls {
         }
         let mut permit = Permit::of(reply);
         let is_alone = || self.guest.is_isolated(&self.process) && !self.is_vfork_child;
-        if permit.journal && (!is_alone() || self.allocate_journal().is_err()) {
+        let needs_table = permit.journal || permit.reads && reply.file.is_some();
+        if permit.journal && !is_alone() || needs_table && self.allocate_journal().is_err() {
             permit = Permit::default();
         }
         let used = DataCall::parse(nr, args).map(|call| call.fd);
@@ -280,27 +305,33 @@ impl LocalCalls {
             free: reply.free_descriptors,
             cached: handed_over(nr, args, reply.result).zip(reply.file),
             direct: used.zip(reply.direct),
-            append: used.filter(|_| permit.appends),
+            private: self.take_private_files(reply)?,
+            replaces_cached: reply.flags.contains(ReplyFlag::DescriptorsLost),
         };
-        let view = self.view().filter(|_| permit.journal);
+        let view = self.view().filter(|_| permit.reads);
         let is_direct = reply.flags.contains(ReplyFlag::IsDirect);
         let mut state = self.state.lock();
         state.hints.learn(nr, args, reply.result, is_direct);
         if let Some(journal) = &mut state.journal {
             journal.renew(permit).renew(&preamble.ticket, view, &new);
         }
+        drop(state);
+        self.update_pipes(reply, content, permit.journal)
     }
 
-    /// Returns the result for the program, or `None` if the round trip has not served its call. This
-    /// precedes signals, which may end the permit.
+    /// Returns the outcome for the program. This precedes signals, which may end the permit.
     pub(super) fn complete(
         &self,
         call: &OutgoingCall<'_>,
         reply: &Reply<'_>,
-    ) -> Result<Option<i64>> {
-        match &call.purpose {
-            CallPurpose::Miss(miss) => self.complete_miss(call.nr, miss, reply),
-            _ => Ok(Some(reply.result)),
-        }
+    ) -> Result<Completion> {
+        let has = |flag| reply.flags.contains(flag);
+        Ok(match &call.purpose {
+            CallPurpose::Miss(miss) => (self.complete_miss(call.nr, miss, reply)?)
+                .map_or(Completion::Forward, Completion::Done),
+            CallPurpose::Pipe { .. } if has(ReplyFlag::Repeat) => Completion::Repeat,
+            CallPurpose::Settle if !has(ReplyFlag::Restarts) => Completion::Repeat,
+            _ => Completion::Done(reply.result),
+        })
     }
 }

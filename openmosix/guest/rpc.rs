@@ -219,6 +219,21 @@ impl HomeRpc {
         }
     }
 
+    /// Sleeps until `done`, which must not sleep, or until an event from home has been queued.
+    /// Returns `false` if the deadline has ended the wait.
+    pub(super) fn sleep_until(&self, deadline: Deadline, done: impl Fn() -> bool) -> Result<bool> {
+        while self.events.lock().is_empty() && !done() {
+            match (self.stream.connection()).wait(Wait::Freezable, deadline, &done) {
+                Err(error) if error == ETIMEDOUT && deadline.is_over() => return Ok(false),
+                waited => waited?,
+            }
+            if !done() {
+                self.poll(|event| queue(&mut self.events.lock(), event))?;
+            }
+        }
+        Ok(true)
+    }
+
     /// Whether a message from home is waiting.
     pub(super) fn has_event(&self) -> bool {
         let is_queued = !self.events.lock().is_empty();

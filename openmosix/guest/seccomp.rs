@@ -66,7 +66,7 @@ impl GuestThread {
 
     #[inline(never)]
     fn query_filters(&self, nr: u32, args: &Args, place: CodePlace) -> Result<FilterAction> {
-        self.local.send_appends()?;
+        self.local.send_writes()?;
         let (args, CodePlace { ip, sp }) = (*args, place);
         let sent_ns = machine::now_ns();
         let frame = self.rpc.call(&FilterQuery { nr, args, ip, sp }, &[])?;

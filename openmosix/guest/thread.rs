@@ -204,6 +204,7 @@ impl GuestThread {
     /// Cleans up when the task exits. Home learns of the exit whatever its cause.
     pub(crate) fn ended(&self, is_last: bool) {
         self.drop_stub();
+        self.local.close_pipes();
         let ended_at_home = self.rpc.end();
         self.guest.channels.remove(&self.rpc);
         self.guest.threads.ended();

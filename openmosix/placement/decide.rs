@@ -17,6 +17,7 @@ use crate::{
             ProcessView,
             Why, //
         },
+        pipeline::StagePace,
         programs::ProgramHistory,
         rules::{
             Mask,
@@ -58,7 +59,8 @@ use crate::{
 };
 use kernel::{
     prelude::*,
-    sync::Arc, //
+    sync::Arc,
+    task::Task, //
 };
 
 /// Bytes of memory of a process that is worth moving when memory runs out.
@@ -266,6 +268,35 @@ pub(crate) fn decide_now(state: &Arc<TaskState>) {
             ..planned
         });
     }
+}
+
+/// Has the process of `task` follow the adjacent stage of its pipeline to `node`, if that pays.
+pub(crate) fn follow(task: &Task, node: NodeId, relayed: StagePace) -> Option<()> {
+    let moment = Moment::now().filter(|it| it.settings.policy != BalancePolicy::Off)?;
+    let state = find_or_make(task).ok()?;
+    let process = state.process();
+    if !matches!(state.role(), Role::Local) || !process.is_alone() {
+        return None;
+    }
+    let uses = process_scan::sample(task);
+    let mut snapshot = moment.sample(process, &uses);
+    // A shell and `make` are better at home.
+    if snapshot.unavailable || snapshot.has_reserved() || uses.reaped > 0 {
+        return None;
+    }
+    snapshot.find_companions(process);
+    let view = Some(moment.view(&snapshot)).filter(|_| !snapshot.has_family())?;
+    let pace = StagePace {
+        calls: uses.calls[0].saturating_add(uses.calls[1]),
+        cpu_us: uses.cpu_ns / 1_000,
+    };
+    let decided = cluster::with(|balancer| {
+        let now_ms = now_ms();
+        let decision = balancer.choose_follower(now_ms, (&view, pace), (node, relayed))?;
+        Some((decision, Some(balancer.offer(now_ms, &view, node))))
+    });
+    order(&state, view.at, decided.flatten()?, |planned| planned);
+    Some(())
 }
 
 /// Records the decision for a process that runs on `from`, and requests its migration.

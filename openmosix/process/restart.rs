@@ -148,6 +148,11 @@ impl ThreadState {
         *self.unfinished.lock() = Some(Unfinished { nr, args, done });
     }
 
+    /// Records that the guest has transferred the first `done` bytes of the next call.
+    pub(crate) fn continue_after(&self, nr: u32, args: &Args, done: u32) {
+        self.leave_unfinished(nr, args, PartDone::Part(done.into()));
+    }
+
     /// Takes the recorded progress. A record of a different call is discarded.
     fn take_unfinished(&self, nr: u32, args: &Args) -> PartDone {
         self.unfinished

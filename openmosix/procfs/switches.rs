@@ -272,6 +272,7 @@ fn show_cache(_: &(), to: &SeqFile) -> Result {
         CacheMode::Off => "off",
         CacheMode::On => "on",
         CacheMode::Defer => "defer",
+        CacheMode::WriteThrough => "writethrough",
         CacheMode::Verify => "verify",
     };
     seq_print!(to, "{word}\n");
@@ -286,6 +287,8 @@ fn set_cache(_: &(), text: &[u8]) -> Result {
         CacheMode::On
     } else if is(b"defer") {
         CacheMode::Defer
+    } else if is(b"writethrough") {
+        CacheMode::WriteThrough
     } else if !is(b"verify") {
         return Err(EINVAL);
     } else if cfg!(CONFIG_OPENMOSIX_FAULT_INJECTION) {

@@ -29,6 +29,7 @@ pub mod local_node;
 pub mod mask;
 pub mod membership;
 mod offers;
+pub mod pipeline;
 pub mod programs;
 pub mod quota;
 pub mod random;

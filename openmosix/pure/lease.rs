@@ -3,7 +3,7 @@
 //! Leases: the right of a node to cache a file of another node.
 //!
 //! The file's node keeps a [`table::LeaseTable`]. Each holder keeps one [`cache::CacheState`] per
-//! file and one [`Term`] per server. The table also has the [`nonblocking`] leases of guests.
+//! file and one [`Term`] per server. Guests have [`nonblocking`] and [`exclusive`] leases.
 //!
 //! This module uses `core` only and never blocks. Callers provide locks, storage and the time, in
 //! milliseconds. `tests/host/src/lease_tests/` searches the interleavings of this code.
@@ -12,6 +12,7 @@
 
 pub mod cache;
 pub mod contention;
+pub mod exclusive;
 pub mod nonblocking;
 pub mod table;
 pub mod version;

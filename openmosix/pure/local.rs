@@ -6,17 +6,23 @@
 //! over the descriptor that the call has used. The guest keeps such descriptors in one
 //! [table](table::DescriptorTable), and reports what it has done with them in its journal.
 //!
-//! | descriptor  | file                               | the data comes from or goes to |
-//! |-------------|------------------------------------|--------------------------------|
-//! | [`cached`]  | of home, open for reading only     | the page cache of this node    |
-//! | [`direct`]  | of oMFS                            | the file's server              |
-//! | append      | of home, which has opted in        | a buffer that is sent later    |
+//! | descriptor  | file                               | the data comes from or goes to  |
+//! |-------------|------------------------------------|---------------------------------|
+//! | [`cached`]  | of home, open for reading only     | the page cache of this node     |
+//! | [`direct`]  | of oMFS                            | the file's server               |
+//! | [`private`] | of home, open in no other process  | that cache, and a later message |
+//!
+//! The ends of [`pipes`] are handed over in the same way.
 //!
 //! See Documentation/openmosix/internals/local.rst.
 
 pub mod cached;
 pub mod direct;
+pub mod pipes;
+pub mod private;
+pub mod reach;
 pub mod table;
+pub mod threads;
 
 use crate::wire::{
     call::{
@@ -30,38 +36,40 @@ use crate::wire::{
 /// The rights of a guest to act on its own, from a reply until its next call or pause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Permit {
-    /// Keep a journal, and use the descriptors that home hands over. The others imply this.
+    /// Use cached descriptors.
+    pub reads: bool,
+    /// Also keep a journal, and use all that home hands over.
     pub journal: bool,
-    /// Change the layout of the address space.
+    /// Also change the layout of the address space.
     pub layout: bool,
-    /// Defer appends to the descriptor that the call has written to.
-    pub appends: bool,
 }
 
 impl Permit {
     /// Returns the permit in a reply.
     pub fn of(reply: &Reply<'_>) -> Self {
-        let has = |flag| reply.flags.contains(ReplyFlag::MayDefer) && reply.flags.contains(flag);
+        let has = |flag| reply.flags.contains(flag);
+        let journal = has(ReplyFlag::MayDefer);
         Self {
-            journal: has(ReplyFlag::MayDefer),
-            layout: has(ReplyFlag::MayDeferLayout),
-            appends: has(ReplyFlag::MayDeferWrites),
+            reads: journal || has(ReplyFlag::MayRead),
+            journal,
+            layout: journal && has(ReplyFlag::MayDeferLayout),
         }
     }
 
     /// Returns the flags of a reply that gives this permit.
     pub fn flags(self) -> Flags<ReplyFlag> {
-        ReplyFlag::MayDefer.only_if(self.journal)
+        ReplyFlag::MayRead.only_if(self.reads && !self.journal)
+            | ReplyFlag::MayDefer.only_if(self.journal)
             | ReplyFlag::MayDeferLayout.only_if(self.layout)
-            | ReplyFlag::MayDeferWrites.only_if(self.appends)
     }
 
     /// Returns whether a guest with this permit may have made the change `entry`.
     pub fn allows(self, entry: &Deferred) -> bool {
         match entry {
-            Deferred::Open { .. } | Deferred::Direct(_) | Deferred::DirectInDoubt(_) => {
-                self.journal
-            }
+            Deferred::Open { .. }
+            | Deferred::Direct(_)
+            | Deferred::DirectInDoubt(_)
+            | Deferred::Accessed { .. } => self.journal,
             _ => self.layout || !entry.changes_layout(),
         }
     }

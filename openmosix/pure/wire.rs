@@ -49,7 +49,9 @@ mod kind;
 pub mod life;
 mod lists;
 pub mod pages;
+pub mod pipes;
 pub mod prepare;
+pub mod private;
 pub mod recorder;
 pub mod resume;
 #[cfg(not(CONFIG_OPENMOSIX))]
@@ -77,7 +79,7 @@ pub use lists::{
 use openmosix_macros::Wire;
 
 /// The protocol that this file and its modules describe.
-pub const VERSION: u16 = 36;
+pub const VERSION: u16 = 37;
 
 /// Where nodes listen, as openMosix always did.
 pub const PORT: u16 = 4660;

@@ -22,16 +22,14 @@ use kernel::{
 pub(crate) type DescriptorInfo = bindings::openmosix_open_file;
 
 safe_calls! {
-    /// Returns whether only the current task can change its descriptor table.
+    /// Returns whether no other process shares the current descriptor table.
     owns_table = openmosix_owns_descriptors() -> bool;
     /// Returns the numbers below 64 that a cached open may use, as a mask.
     free_numbers = openmosix_free_descriptors() -> u64;
     /// Has the current task release the pins of a deleted file before its call returns.
     unpin_on_return = openmosix_unpin_on_return(lease: u64);
-    /// Returns whether `fd` is a file to which appends are all but certain to succeed.
-    may_defer_writes = openmosix_may_defer_writes(fd: u32) -> bool;
-    /// Adds to the counters of reads in `/proc/PID/io`.
-    count_reads = openmosix_count_reads(calls: u64, bytes: u64);
+    /// Adds to the counters of reads or writes in `/proc/PID/io`.
+    count_io = openmosix_count_io(is_write: bool, calls: u64, bytes: u64);
 }
 
 /// Returns the path of `fd`, if it is of the kind that becomes a cached descriptor. With
@@ -67,15 +65,8 @@ pub(crate) fn reopen(path: &VfsPath, fd: u32, flags: u32) -> Result {
     to_result(unsafe { bindings::openmosix_reopen(&path.0, fd, flags) })
 }
 
-/// Writes the data of so many deferred `calls` to `fd`. Returns the number of bytes, which is not 0.
-pub(crate) fn replay_write(fd: u32, data: &[u8], calls: u32) -> Result<usize> {
-    // SAFETY: The function reads `data` within its length.
-    let done =
-        unsafe { bindings::openmosix_replay_write(fd, data.as_ptr().cast(), data.len(), calls) };
-    to_result(done).map(|()| done as usize)
-}
-
-/// Immutable bytes of a home node in this node's page cache. Reclaim may drop any of the pages.
+/// Bytes of a home node in this node's page cache, which change only in a private file. Reclaim may
+/// drop any of the pages.
 #[derive(Clone, Copy)]
 pub(crate) struct CachedContent {
     pub(crate) home: NodeId,
@@ -118,5 +109,22 @@ impl CachedContent {
         let (file_ref, from) = (self.file_ref(offset), bytes.as_ptr().cast());
         // SAFETY: The function reads `bytes` within its length.
         unsafe { bindings::openmosix_write_cached(self.home.get(), &file_ref, from, bytes.len()) };
+    }
+
+    /// Applies a write at `offset` to a private file that had `size` bytes.
+    pub(crate) fn update(&self, offset: u64, bytes: &[u8], size: u64) {
+        let (home, file_ref, from) = (self.home.get(), self.file_ref(0), bytes.as_ptr().cast());
+        // SAFETY: The function reads `bytes` within its length.
+        unsafe {
+            bindings::openmosix_update_cached(home, &file_ref, offset, from, bytes.len(), size);
+        }
+    }
+
+    /// Drops the pages that have any of the bytes from `start` to `end`.
+    pub(crate) fn forget(&self, [start, end]: [u64; 2]) {
+        // SAFETY: The function accepts any values.
+        unsafe {
+            bindings::openmosix_forget_cached(self.home.get(), &self.file_ref(0), start, end)
+        };
     }
 }

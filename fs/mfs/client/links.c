@@ -5,6 +5,7 @@
  * Each thread has a copy, which fork() inherits. Zero stands for the home node.
  */
 #include <linux/fs.h>
+#include <linux/openmosix/private_file.h>
 #include <linux/openmosix/proc.h>
 #include <linux/sched/signal.h>
 
@@ -43,7 +44,7 @@ u16 mfs_follow_selected(void)
 	return follow(MFS_LINK_SELECTED);
 }
 
-struct file *openmosix_file_open(int dfd, struct filename *name, const struct open_flags *op)
+static struct file *open_with_magic(int dfd, struct filename *name, const struct open_flags *op)
 {
 	u16 *state = mfs_path_state();
 	struct file *file;
@@ -56,6 +57,15 @@ struct file *openmosix_file_open(int dfd, struct filename *name, const struct op
 	if (*state & MFS_PATH_MAGIC && !IS_ERR(file))
 		set_link(current, MFS_LINK_MAGIC, mfs_here());
 	*state &= ~(MFS_PATH_CREATING | MFS_PATH_MAGIC);
+	return file;
+}
+
+struct file *openmosix_file_open(int dfd, struct filename *name, const struct open_flags *op)
+{
+	struct file *file = open_with_magic(dfd, name, op);
+
+	if (static_branch_unlikely(&openmosix_active) && !IS_ERR(file) && file->f_mode & FMODE_WRITE)
+		openmosix_note_output(file);
 	return file;
 }
 

@@ -61,6 +61,8 @@
 #include <linux/openmosix/names.h>
 #include <linux/openmosix/net.h>
 #include <linux/openmosix/pages.h>
+#include <linux/openmosix/pipes.h>
+#include <linux/openmosix/private_file.h>
 #include <linux/openmosix/proc.h>
 #include <linux/openmosix/recorder.h>
 #include <linux/openmosix/room.h>

@@ -33,6 +33,9 @@ int openmosix_read_cached(u16 node, const struct openmosix_file_ref *file_ref, s
 			  void *data, size_t len);
 int openmosix_write_cached(u16 node, const struct openmosix_file_ref *file_ref, const void *data,
 			   size_t len);
+void openmosix_update_cached(u16 node, const struct openmosix_file_ref *file_ref, u64 offset,
+			     const void *data, size_t len, u64 size);
+void openmosix_forget_cached(u16 node, const struct openmosix_file_ref *file_ref, u64 start, u64 end);
 
 /* openmosix/hooks.rs */
 long openmosix_fill(unsigned long addr, const struct openmosix_file_ref *file_ref,

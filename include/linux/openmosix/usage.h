@@ -40,6 +40,8 @@ enum openmosix_data {
  * @privileged: the process runs as root or has capabilities on this node
  * @bound: user space has restricted the CPU affinity
  * @reads_at_home: the process reads much, and has a descriptor whose reads a guest would forward
+ * @writes_files: the process has one thread, and has opened a file that could become private
+ * @updates_files: the same for a file that it can read too
  */
 struct openmosix_usage {
 	struct task_struct *task;
@@ -58,6 +60,8 @@ struct openmosix_usage {
 	bool privileged;
 	bool bound;
 	bool reads_at_home;
+	bool writes_files;
+	bool updates_files;
 };
 
 /**

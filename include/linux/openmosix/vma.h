@@ -109,6 +109,7 @@ void openmosix_mm_free(struct mm_struct *mm, bool no_huge);
 
 /* mm/openmosix/layout.c */
 bool openmosix_may_defer_layout(void);
+void openmosix_set_limit(unsigned int which, unsigned long was, unsigned long soft);
 unsigned long openmosix_mmap_base(void);
 void openmosix_set_mmap_base(unsigned long base);
 unsigned long openmosix_find_room(unsigned long hint, unsigned long len);

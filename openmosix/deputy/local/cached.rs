@@ -2,11 +2,17 @@
 
 //! Hands open files over to the guest, as [cached descriptors](crate::local::cached).
 
-use super::HomeSide;
+use super::{
+    HomeSide,
+    LocalPermit, //
+};
 use crate::{
     grants::{
         self,
-        pins, //
+        pins::{
+            self,
+            PermitHandle, //
+        },
     },
     lease::LeaseId,
     names::walk::{
@@ -34,6 +40,25 @@ use crate::{
 /// The size of the largest file that is pinned. A deleted file keeps its blocks for a grace period,
 /// and for a larger file the round trip of an open matters little.
 const MAX_PINNED_SIZE: u64 = 16 << 20;
+
+impl LocalPermit {
+    /// Describes `fd` if a guest whose process has other threads may read it on its own.
+    #[inline(never)]
+    pub(super) fn hand_over_to_thread(
+        &self,
+        home: &HomeSide<'_>,
+        fd: u32,
+        permit: &PermitHandle,
+    ) -> Option<Handover> {
+        // A descriptor is held only if it is of use, but is described only once it cannot change.
+        let path = descriptors::path(fd, true)?;
+        (CurrentNamespace.identify(&path)?.file_type != FileType::Directory).then_some(())?;
+        let flags = self.hold(home.holds, fd, permit)?;
+        let mut file = home.hand_over(fd, None)?;
+        file.flags |= flags;
+        Some(file)
+    }
+}
 
 impl HomeSide<'_> {
     /// Describes `fd` if the guest may read it on its own. With `pin_view`, later opens under that

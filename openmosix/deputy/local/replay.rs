@@ -133,7 +133,9 @@ impl LocalPermit {
             Deferred::Close { fd } => {
                 cpu::call(nr!(close), &[fd.into(), 0, 0, 0, 0, 0]);
             }
-            Deferred::Reads { calls, bytes } => descriptors::count_reads(calls, bytes),
+            Deferred::Reads { calls, bytes } => descriptors::count_io(false, calls, bytes),
+            Deferred::Written { calls, bytes } => descriptors::count_io(true, calls, bytes),
+            Deferred::Accessed { fd } => sys::private_file::replay_access(fd),
             Deferred::Direct(progress) => self.shares.replay(&progress, false)?,
             Deferred::DirectInDoubt(progress) => self.shares.replay(&progress, true)?,
         }

@@ -3,11 +3,18 @@
 //! The progress of one guest, on which the grace periods of [pins](super) depend.
 
 use super::{
+    next_epoch,
     ADVANCES,
     EPOCH,
     PINS, //
 };
-use crate::sys::task;
+use crate::sys::{
+    task,
+    wait::{
+        Deadline,
+        Wait, //
+    },
+};
 use kernel::{
     prelude::*,
     sync::{
@@ -65,7 +72,42 @@ impl HolderState {
     }
 }
 
-/// A deputy whose guest may keep a journal.
+/// The means by which other tasks end the permit of a guest.
+#[derive(Clone)]
+pub(crate) struct PermitHandle(pub(super) Arc<HolderState>);
+
+impl PermitHandle {
+    /// Returns the guest's deputy.
+    pub(crate) fn deputy(&self) -> &Task {
+        &self.0.deputy
+    }
+
+    /// Returns whether the current task is that deputy.
+    pub(crate) fn is_own(&self) -> bool {
+        task::is_current(&self.0.deputy)
+    }
+
+    /// Returns whether the guest has a permit.
+    pub(crate) fn is_running(&self) -> bool {
+        self.0.epoch.load(Acquire) != NO_EPOCH
+    }
+
+    /// Has the deputy end the current permit, if there is one. Returns the epoch of the next one.
+    pub(crate) fn recall(&self) -> u64 {
+        let epoch = next_epoch();
+        self.0.request(epoch);
+        epoch
+    }
+
+    /// Like [`Self::recall`], and waits for that: at the latest, until the deputy has lost its guest.
+    pub(crate) fn await_recall(&self) -> Result {
+        let (pins, epoch) = (PINS.as_ref().ok_or(ENODEV)?, self.recall());
+        let has_advanced = || self.0.epoch.load(Acquire) >= epoch;
+        (pins.advanced).wait(Wait::Freezable, Deadline::NEVER, has_advanced)
+    }
+}
+
+/// A deputy whose guest may get a permit.
 pub(crate) struct JournalHolder(Arc<HolderState>);
 
 impl JournalHolder {
@@ -82,6 +124,11 @@ impl JournalHolder {
         let pins = PINS.as_ref().ok_or(ENODEV)?;
         pins.holders.lock().push(state.clone(), GFP_KERNEL)?;
         Ok(Self(state))
+    }
+
+    /// Returns a handle for other tasks.
+    pub(crate) fn handle(&self) -> PermitHandle {
+        PermitHandle(self.0.clone())
     }
 
     /// Records that the guest may start a journal under `view`. Must precede the collection of its

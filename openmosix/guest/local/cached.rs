@@ -49,11 +49,13 @@ use crate::{
         Args,
         CallOp,
         Memory,
+        TransferStart,
         UserMemory, //
     },
     wire::{
         call::{
             Handover,
+            HandoverFlag,
             Reply,
             ReplyFlag, //
         },
@@ -189,7 +191,7 @@ impl OpenDescriptor {
 }
 
 impl LocalCalls {
-    fn descriptor(&self, fd: u32) -> Option<CachedDescriptor> {
+    pub(super) fn descriptor(&self, fd: u32) -> Option<CachedDescriptor> {
         let view = self.view().filter(|_| caching::mode() != CacheMode::Off)?;
         self.with_table(|table| table.cached(fd, &view))
     }
@@ -200,6 +202,10 @@ impl LocalCalls {
     }
 
     fn is_current(&self, descriptor: &CachedDescriptor) -> bool {
+        // Home pauses the guest before a private file changes.
+        if descriptor.private.is_some() {
+            return true;
+        }
         let (home, view, now_ms) = (self.home(), &descriptor.view, now_ms());
         let is_valid = with_cache(|cache| {
             Some(cache.is_fresh(home, view, now_ms) && cache.has_leases(view, &descriptor.file))
@@ -212,14 +218,17 @@ impl LocalCalls {
         self.descriptor(fd).filter(|it| self.is_current(it))
     }
 
-    /// Returns the file that `reply` has handed over, if it is unchanged since `before`.
-    fn unchanged_file(&self, before: &CachedDescriptor, reply: &Reply<'_>) -> Option<Handover> {
-        let is_same = |file: &Handover| file.leases == before.file.leases;
-        let is_same_view = self.view().is_some_and(|view| view.continues(&before.view));
-        reply
-            .file
-            .filter(is_same)
-            .filter(|_| is_same_view && self.is_leased(before))
+    /// Returns the descriptor that `reply` has handed over, if its file is unchanged since the miss.
+    fn unchanged(&self, miss: &CacheMiss, reply: &Reply<'_>) -> Option<CachedDescriptor> {
+        let (before, now) = (&miss.before, self.descriptor(miss.fd)?);
+        let is_leased = || {
+            reply.file.is_some()
+                && now.view.continues(&before.view)
+                && self.is_leased(before)
+                && !reply.flags.contains(ReplyFlag::DescriptorsLost)
+        };
+        let is_same = (now.file.leases, now.size) == (before.file.leases, before.size);
+        (is_same && (before.private.is_some() || is_leased())).then_some(now)
     }
 
     /// Completes an `open()` with `flags` from its cached answer. Returns the new descriptor.
@@ -250,7 +259,7 @@ impl LocalCalls {
         let Some(descriptor) = self.descriptor(fd) else {
             return Ok(CachedAttempt::Unsuitable);
         };
-        if call.uses_inode() && !self.is_current(&descriptor) {
+        if !descriptor.serves(call) || call.uses_inode() && !self.is_current(&descriptor) {
             return Ok(CachedAttempt::Unsuitable);
         }
         let open = &OpenDescriptor { fd, descriptor };
@@ -319,6 +328,10 @@ impl LocalCalls {
 
     fn content(&self, file: &Handover, part: u64) -> CachedContent {
         let (home, lease) = (self.home(), file.leases[0]);
+        let part = match file.has(HandoverFlag::Threaded) {
+            true => self.guest.content_part,
+            false => part,
+        };
         CachedContent { home, lease, part }
     }
 
@@ -374,25 +387,25 @@ impl LocalCalls {
         miss: &CacheMiss,
         reply: &Reply<'_>,
     ) -> Result<Option<i64>> {
-        let unchanged = || self.unchanged_file(&miss.before, reply).zip(output(reply));
+        let unchanged = || self.unchanged(miss, reply).zip(output(reply));
         match &miss.action {
             // The length of the read follows from the old size, so the file must be unchanged.
             MissAction::Fetch(pages, read) => {
                 return match unchanged() {
-                    Some((file, data)) => self.store_pages(miss.fd, &file, pages.start, data, read),
+                    Some((now, data)) => self.store_pages(miss.fd, &now, pages.start, data, read),
                     None => Ok(cpu::is_restart(reply.result).then_some(reply.result)),
                 }
             }
             MissAction::Store(part) => {
-                if let Some((file, data)) = unchanged() {
-                    self.store_listing(&file, *part, data);
+                if let Some((now, data)) = unchanged() {
+                    self.store_listing(&now.file, *part, data);
                 }
             }
             MissAction::Verify {
                 result,
                 data,
                 position,
-            } => self.verify(nr, &miss.before, (*result, data), *position, reply),
+            } => self.verify(nr, miss, (*result, data), *position, reply),
         }
         Ok(Some(reply.result))
     }
@@ -401,14 +414,14 @@ impl LocalCalls {
     fn store_pages(
         &self,
         fd: u32,
-        file: &Handover,
+        descriptor: &CachedDescriptor,
         start: u64,
         data: &[u8],
         read: &CachedRead,
     ) -> Result<Option<i64>> {
-        let is_end = start + data.len() as u64 == file.size();
+        let is_end = start + data.len() as u64 == descriptor.size;
         let whole = data.len() - if is_end { 0 } else { data.len() % PAGE };
-        self.content(file, 0)
+        self.content(&descriptor.file, 0)
             .write(start, data.get(..whole).unwrap_or_default());
         let (from, to) = (read.range.start - start, read.range.end - start);
         let wanted = data.get(from as usize..to as usize);
@@ -444,20 +457,26 @@ impl LocalCalls {
     fn verify(
         &self,
         nr: u32,
-        before: &CachedDescriptor,
+        miss: &CacheMiss,
         (result, local): (i64, &[u8]),
         position: u64,
         reply: &Reply<'_>,
     ) {
-        let operation = syscall::operation(nr);
-        let is_same_view = self.view().is_some_and(|view| view.continues(&before.view));
+        let (operation, before) = (syscall::operation(nr), &miss.before);
+        let is_threaded = before.file.has(HandoverFlag::Threaded);
+        let is_unchanged = match operation {
+            // Another thread may have moved the position, or replaced the descriptor.
+            CallOp::Transfer(it) if is_threaded && it.start != TransferStart::Offset => false,
+            _ if is_threaded || before.private.is_some() => self.unchanged(miss, reply).is_some(),
+            _ => self.view().is_some_and(|it| it.continues(&before.view)) && self.is_leased(before),
+        };
         let is_transient = cpu::is_restart(reply.result)
             || [ENOMEM, EFAULT, EIO]
                 .iter()
                 .any(|it| reply.result == it.to_errno().into());
         // A signal may cut a listing short, and home then does not hand the file over.
         let is_cut = operation == CallOp::List && reply.file.is_none();
-        if !is_same_view || !self.is_leased(before) || is_transient || is_cut {
+        if !is_unchanged || is_transient || is_cut {
             return;
         }
         let kind = match operation {
@@ -467,7 +486,7 @@ impl LocalCalls {
         let native = output(reply).filter(|_| !local.is_empty());
         let is_same = reply.result == result
             && native.is_none_or(|native| kind.is_same_output(native, local))
-            && reply.file.is_none_or(|file| file.position == position);
+            && (is_threaded || reply.file.is_none_or(|file| file.position == position));
         report_difference(is_same, nr, b"", (result, local), reply);
     }
 }

@@ -56,7 +56,7 @@ const ENTRY_LEN: usize = <Deferred as Field<'_>>::MIN;
 
 /// The milliseconds for which home may lack an entry. Until then, the entry is missing only in
 /// `/proc/PID`, in fsnotify events and in file locks.
-const DELAY_MS: i64 = 250;
+pub(super) const DELAY_MS: u32 = 250;
 
 /// The most layout changes between two replies. Each adds up to two mappings at home, where the
 /// permit has checked that there is room for them.
@@ -208,7 +208,7 @@ impl LocalCalls {
         self.with_journal(|journal| {
             journal
                 .kick
-                .get_or_insert_with(|| task::kick_later(Delta::from_millis(DELAY_MS)));
+                .get_or_insert_with(|| task::kick_later(Delta::from_millis(DELAY_MS.into())));
             Some(())
         });
     }
@@ -271,7 +271,7 @@ impl LocalCalls {
     /// Sends the deferred writes, and takes all entries out. The caller sends these, and then calls
     /// [`Self::reuse`].
     pub(super) fn take_entries(&self, release: ReleaseScope<'_>) -> Result<EntryBuffer> {
-        self.send_appends()?;
+        self.send_writes()?;
         let entries = self.with_journal(|journal| Some(journal.take_entries(release)));
         Ok(entries.unwrap_or_default())
     }
@@ -284,6 +284,7 @@ impl LocalCalls {
 
     fn send_journal(&self, release: ReleaseScope<'_>) -> Result {
         let buffer = self.take_entries(release)?;
+        self.return_pipes(release.pipes())?;
         if !buffer.bytes().is_empty() {
             self.send_entries(buffer.bytes())?;
         }

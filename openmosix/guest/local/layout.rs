@@ -117,7 +117,8 @@ impl LocalCalls {
 
     /// Returns the kind and the content of a mapping of a cached descriptor.
     fn mapped_file(&self, mapping: &NewMapping) -> Option<(u32, FileRef)> {
-        let file = self.current_descriptor(mapping.fd)?.file;
+        let descriptor = self.current_descriptor(mapping.fd)?;
+        let file = descriptor.private.is_none().then_some(descriptor.file)?;
         let is_allowed = !file.has(HandoverFlag::Directory)
             && (!mapping.is_executable() || file.has(HandoverFlag::MayExec))
             && (!mapping.is_shared() || file.has(HandoverFlag::MayShare));

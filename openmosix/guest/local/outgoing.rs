@@ -92,6 +92,12 @@ pub(super) enum CallPurpose<'a> {
     Lookup(PendingLookup<'a>),
     /// The reply serves a call on a cached descriptor.
     Miss(CacheMiss),
+    /// The call reads or writes a pipe that home has offered, and may begin the loan.
+    Pipe {
+        is_ready: bool,
+    },
+    /// The call brings home up to date, and the program's call is repeated.
+    Settle,
 }
 
 /// A call that the guest forwards.
@@ -105,6 +111,8 @@ pub(in crate::guest) struct OutgoingCall<'a> {
     pub(super) purpose: CallPurpose<'a>,
     /// This node has no memory for the output.
     pub(in crate::guest) is_starved: bool,
+    /// The bytes that have gone to a local pipe.
+    pub(in crate::guest) done: u32,
 }
 
 impl<'a> OutgoingCall<'a> {
@@ -121,6 +129,7 @@ impl<'a> OutgoingCall<'a> {
             is_in_program: true,
             purpose: CallPurpose::Plain,
             is_starved: false,
+            done: 0,
         }
     }
 
@@ -155,6 +164,11 @@ impl<'a> OutgoingCall<'a> {
             CallPurpose::Lookup(lookup) => Some(lookup),
             _ => None,
         }
+    }
+
+    /// Returns whether the call may begin the loan of its pipe.
+    pub(in crate::guest) fn is_pipe_ready(&self) -> bool {
+        matches!(self.purpose, CallPurpose::Pipe { is_ready: true })
     }
 
     /// Returns the encoded argument buffers, if the call carries them.

@@ -15,6 +15,10 @@ use crate::{
             CHILD_CALLS, //
         }, //
     },
+    cluster::caching::{
+        self,
+        CacheMode, //
+    },
     sys::process_scan::Uses, //
 };
 
@@ -48,10 +52,19 @@ pub(super) struct UsageWatch {
 
 /// Returns the reads and writes of a process.
 pub(crate) fn io_of(uses: &Uses) -> IoCounts {
-    IoCounts {
+    let io = IoCounts {
         calls: uses.calls,
         bytes: uses.bytes,
         reads_at_home: uses.reads_at_home,
+        ..IoCounts::default()
+    };
+    match caching::mode() {
+        CacheMode::Off => io,
+        mode => IoCounts {
+            writes_files: uses.writes_files && mode != CacheMode::WriteThrough,
+            updates_files: uses.updates_files,
+            ..io
+        },
     }
 }
 
@@ -64,8 +77,10 @@ pub(crate) fn queued_ns(uses: &Uses) -> Option<u64> {
 /// Returns the calls that a guest would have forwarded for `io`, and the bytes that it would have
 /// transferred with empty caches.
 fn estimate(io: IoCounts) -> (u64, u64) {
-    let [read, written] = io.bytes;
-    (io.forwarded_calls(), read.saturating_add(written))
+    (
+        io.forwarded_calls(),
+        io.fetched_bytes().saturating_add(io.bytes[1]),
+    )
 }
 
 /// Removes from calls and bytes the part that `data_bytes` of direct file access would take over.

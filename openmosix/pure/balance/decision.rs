@@ -89,6 +89,8 @@ pub enum Why {
     Balance,
     /// The node that has its files is better.
     Data,
+    /// The adjacent stage of its pipeline runs on the node.
+    Pipeline,
     /// Memory runs out where it is.
     Memory,
     /// The OOM killer is about to act where it is.
@@ -124,6 +126,7 @@ impl Why {
             Self::Later => "later",
             Self::Balance => "balance",
             Self::Data => "data",
+            Self::Pipeline => "pipeline",
             Self::Memory => "memory",
             Self::Oom => "oom",
             Self::Reserved => "reserved",
@@ -161,6 +164,7 @@ impl Why {
             Self::Later => "other processes migrate first",
             Self::Balance => "the target node has a lower cost",
             Self::Data => "the target node has the files that the process reads or writes",
+            Self::Pipeline => "the adjacent stage of the pipeline runs on the target node",
             Self::Memory => "the node ran low on memory",
             Self::Oom => "the node was about to run out of memory",
             Self::Reserved => "the job has reserved this node",

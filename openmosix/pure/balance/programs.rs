@@ -9,7 +9,10 @@ use super::{
     load::process::Rates,
     start::StartCost, //
 };
-use crate::backoff::Backoff;
+use crate::{
+    backoff::Backoff,
+    wire::private::MAX_DEFERRED_BYTES, //
+};
 
 /// The most CPU time that is remembered, so that one long run is soon outweighed.
 const MAX_CPU_US: u64 = 60_000_000;
@@ -48,6 +51,10 @@ pub struct IoCounts {
     pub bytes: [u64; 2],
     /// The process can read from a descriptor that a guest's node could not serve from its cache.
     pub reads_at_home: bool,
+    /// Its writes are taken to go to [private files](crate::local::private).
+    pub writes_files: bool,
+    /// Its reads are taken to return what it has written to such files.
+    pub updates_files: bool,
 }
 
 impl IoCounts {
@@ -68,14 +75,26 @@ impl IoCounts {
 
     /// Returns an estimate of the calls that a guest would forward.
     pub fn forwarded_calls(&self) -> u64 {
-        let [reads, writes] = self.calls;
+        let [reads, mut writes] = self.calls;
+        if self.writes_files {
+            writes = writes.min(writes / 32 + self.bytes[1] / MAX_DEFERRED_BYTES as u64);
+        }
         writes.saturating_add(if self.reads_at_home { reads } else { 0 })
+    }
+
+    /// Returns an estimate of the bytes that a node with empty caches would fetch for the reads.
+    pub fn fetched_bytes(&self) -> u64 {
+        let [read, written] = self.bytes;
+        match self.updates_files && !self.reads_at_home {
+            true => read.min(written.max(read / 32)),
+            false => read,
+        }
     }
 
     /// Returns an estimate of the bytes that would cross the network in a further run. A node
     /// already has most of the files that a program reads again and again, such as headers.
     fn forwarded_bytes(&self) -> u64 {
-        let [read, written] = self.bytes;
+        let (read, written) = (self.fetched_bytes(), self.bytes[1]);
         written.saturating_add(if self.reads_at_home { read } else { read / 4 })
     }
 }
@@ -217,7 +236,9 @@ impl ProgramHistory {
         let mix = |old: u64, new: u64| old.saturating_mul(runs - 1).saturating_add(new) / runs;
         let scaled = |count: u64| count.saturating_mul(cpu_us) / used_us;
         let spawning = u64::from(run.has_children) * CHILD_CALLS;
-        let calls = run.io.forwarded_calls().saturating_add(spawning);
+        // The estimate does not know of local pipes.
+        let measured = run.away.map_or(u64::MAX, |away| away.calls);
+        let calls = (run.io.forwarded_calls().min(measured)).saturating_add(spawning);
         self.calls = mix(self.calls, scaled(calls));
         self.bytes = mix(self.bytes, scaled(run.io.forwarded_bytes()));
         self.cpu_us = mix(self.cpu_us, cpu_us);

@@ -73,12 +73,13 @@ impl DeputyWait {
             (Self::Transfer, Kind::FetchFile | Kind::Journal | Kind::Evict) => FrameUse::Handle,
             (Self::Transfer, _) => FrameUse::Refuse,
             (Self::LastWrites, Kind::Writes) => FrameUse::Handle,
-            (Self::LastWrites, Kind::Journal | Kind::Evict) => FrameUse::Ignore,
+            // The other end of a pipe returns the same content.
+            (Self::LastWrites, Kind::Journal | Kind::Evict | Kind::PipeReturn) => FrameUse::Ignore,
             // The guest has sent its writes before anything that it waits for.
             (Self::LastWrites, _) => FrameUse::End,
             (_, Kind::Call | Kind::Paused | Kind::Quiesced) => FrameUse::Handle,
             (_, Kind::FilterQuery | Kind::FetchFile | Kind::Access) => FrameUse::Handle,
-            (_, Kind::Journal | Kind::Writes | Kind::Evict) => FrameUse::Handle,
+            (_, Kind::Journal | Kind::Writes | Kind::PipeReturn | Kind::Evict) => FrameUse::Handle,
             _ => FrameUse::Refuse,
         }
     }

@@ -5,6 +5,7 @@
 //! Home hands a descriptor over if the file is open for reading only and no other descriptor shares
 //! the open file. From then on the guest keeps the file position.
 
+use super::private::PrivateUse;
 use crate::{
     names::cache::ThreadView,
     syscall::{
@@ -19,9 +20,15 @@ use crate::{
     wire::{
         call::{
             Handover,
-            HandoverFlag, //
+            HandoverFlag,
+            STAT_LEN, //
         },
         journal::Deferred,
+        private::{
+            PrivateAccess,
+            PrivateFile, //
+        },
+        Flags,
         PAGE, //
     }, //
 };
@@ -39,6 +46,40 @@ pub(super) const MAX_SEEK: u64 = i32::MAX as u64;
 
 /// The end of user memory on every node.
 const USER_END: u64 = (1 << 47) - PAGE as u64;
+
+/// A read or a write with one buffer, whose arguments are valid on every node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlainTransfer {
+    pub fd: u32,
+    pub is_write: bool,
+    pub buffer: u64,
+    pub count: u64,
+    /// The position, unless the call uses that of the file.
+    pub offset: Option<u64>,
+}
+
+impl PlainTransfer {
+    /// Recognises a call.
+    pub fn parse(nr: u32, args: &Args) -> Option<Self> {
+        let [fd, buffer, count, offset, ..] = *args;
+        let CallOp::Transfer(transfer) = syscall::operation(nr) else {
+            return None;
+        };
+        let offset = (transfer.start == TransferStart::Offset).then_some(offset);
+        let is_valid = is_buffer(buffer, count) && offset.is_none_or(|offset| offset < 1 << 62);
+        (is_valid && !transfer.is_vector).then_some(Self {
+            fd: fd as u32,
+            is_write: transfer.is_write,
+            buffer,
+            count,
+            offset,
+        })
+    }
+}
+
+fn is_buffer(buffer: u64, count: u64) -> bool {
+    count <= MAX_SEEK && buffer <= USER_END - count
+}
 
 /// A call on a descriptor that may be answered locally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,20 +117,15 @@ impl DescriptorCall {
         const TCGETS: [u32; 2] = [0x5401, 0x802c_542a];
 
         let [fd, buffer, count, fourth, ..] = *args;
-        let is_buffer = count <= MAX_SEEK && buffer <= USER_END - count;
         let call = match syscall::operation(nr) {
-            CallOp::Transfer(it) if is_plain_read(it) && is_buffer => {
-                let offset = (it.start == TransferStart::Offset).then_some(fourth);
-                if offset.is_some_and(|offset| offset >= 1 << 62) {
-                    return None;
-                }
-                Self::Read {
-                    buffer,
-                    count,
-                    offset,
-                }
+            CallOp::Transfer(it) if !it.is_write => Self::Read {
+                buffer,
+                count,
+                offset: PlainTransfer::parse(nr, args)?.offset,
+            },
+            CallOp::List if is_buffer(buffer, count) && count <= MAX_READ => {
+                Self::List { buffer, count }
             }
-            CallOp::List if is_buffer && count <= MAX_READ => Self::List { buffer, count },
             CallOp::Stat => Self::Stat { buffer },
             CallOp::Lookup(PathCall {
                 has_dir: true,
@@ -171,6 +207,8 @@ pub struct CachedDescriptor {
     pub view: ThreadView,
     pub expires_ms: u64,
     pub position: u64,
+    pub size: u64,
+    pub private: Option<PrivateUse>,
     /// The bytes that the latest reads have returned in sequence.
     pub(super) sequence: (u64, u64),
 }
@@ -183,14 +221,54 @@ impl CachedDescriptor {
             view,
             expires_ms,
             position: file.position,
+            size: file.size(),
+            private: None,
             sequence: (0, 0),
+        }
+    }
+
+    /// Describes a private file. The guest does not have its attributes.
+    pub fn private(private: &PrivateFile, view: ThreadView) -> Self {
+        let file = Handover {
+            flags: Flags::default(),
+            leases: [private.lease; 2],
+            file: 0,
+            pin: 0,
+            position: private.position,
+            stat: [0; STAT_LEN],
+        };
+        Self {
+            size: private.size,
+            private: Some(PrivateUse::new(private)),
+            ..Self::new(file, view, u64::MAX)
+        }
+    }
+
+    /// Returns whether the file is open for reading.
+    pub fn is_readable(&self) -> bool {
+        (self.private).is_none_or(|it| it.access.contains(PrivateAccess::Read))
+    }
+
+    /// Returns whether the guest may complete `call` on this descriptor.
+    pub fn serves(&self, call: DescriptorCall) -> bool {
+        let has_position = !self.file.has(HandoverFlag::NoPosition);
+        match call {
+            DescriptorCall::Read { offset, .. } => {
+                (has_position || offset.is_some()) && self.is_readable()
+            }
+            DescriptorCall::Seek { .. } => has_position,
+            DescriptorCall::Stat { .. } => self.private.is_none(),
+            DescriptorCall::List { .. } | DescriptorCall::Close => {
+                self.private.is_none() && !self.file.has(HandoverFlag::Threaded)
+            }
+            DescriptorCall::TerminalQuery => true,
         }
     }
 
     /// Returns the bytes of a regular file that a read returns, unless they are too many.
     pub fn read_range(&self, count: u64, offset: Option<u64>) -> Option<Range<u64>> {
         let start = offset.unwrap_or(self.position);
-        let len = count.min(self.file.size().saturating_sub(start));
+        let len = count.min(self.size.saturating_sub(start));
         let is_possible =
             len <= MAX_READ && start < 1 << 62 && !self.file.has(HandoverFlag::Directory);
         is_possible.then_some(start..start + len)
@@ -199,7 +277,7 @@ impl CachedDescriptor {
     /// Returns the pages to fetch for a read that the cache cannot answer. The readahead grows
     /// while the program reads in sequence.
     pub fn fetch_range(&self, read: &Range<u64>) -> Range<u64> {
-        let ((first, next), size) = (self.sequence, self.file.size());
+        let ((first, next), size) = (self.sequence, self.size);
         let start = read.start - read.start % PAGE as u64;
         let ahead = if size <= SMALL_FILE {
             size
@@ -223,6 +301,9 @@ impl CachedDescriptor {
             range.start
         };
         self.sequence = (first, range.end);
+        if let Some(private) = &mut self.private {
+            private.is_accessed = true;
+        }
     }
 
     /// Returns the entry that gives home the position of `fd`, if home lacks it.
@@ -232,9 +313,15 @@ impl CachedDescriptor {
         (known != position).then_some(Deferred::Seek { fd, position })
     }
 
+    /// Returns the entry that tells home of the reads of a private file, if home lacks it.
+    pub(super) fn take_access(&mut self, fd: u32) -> Option<Deferred> {
+        core::mem::take(&mut self.private.as_mut()?.is_accessed)
+            .then_some(Deferred::Accessed { fd })
+    }
+
     /// Returns the position after an `lseek()` that succeeds on every file system.
     pub fn seek_target(&self, offset: i64, whence: u32) -> Option<u64> {
-        let size = self.file.size();
+        let size = self.size;
         let base = *[0, self.position, size].get(whence as usize)?;
         let is_possible = |to: &u64| *to <= size.max(MAX_SEEK) && i64::try_from(*to).is_ok();
         let is_regular = !self.file.has(HandoverFlag::Directory);

@@ -5,17 +5,22 @@
 //! # Invariants
 //!
 //! * A call that could share or close a descriptor, or move its position, is forwarded only after
-//!   the table has forgotten that descriptor.
+//!   the table has forgotten that descriptor, or home knows all about it and the reply replaces it.
 //! * The table forgets a descriptor only when home will learn of its changes: in
 //!   [`DescriptorTable::flush`], which passes them on first, when a reply arrives, which a flush
 //!   has preceded, and when the program closes it.
 
 use super::{
-    cached::CachedDescriptor,
+    cached::{
+        CachedDescriptor,
+        PlainTransfer, //
+    },
     direct::{
         DataCall,
         DirectDescriptor, //
     },
+    private::WriteBudget,
+    reach::CallReach, //
 };
 use crate::{
     names::cache::{
@@ -25,9 +30,7 @@ use crate::{
     syscall::{
         self,
         Args,
-        CallOp,
-        ReadWrite,
-        TransferStart, //
+        CallOp, //
     },
     wire::{
         call::Handover,
@@ -35,9 +38,11 @@ use crate::{
             DirectFile,
             Transferred, //
         },
-        journal::{
-            Deferred,
-            MAX_DEFERRED_BYTES, //
+        journal::Deferred,
+        private::{
+            PrivateFile,
+            WriteHeader,
+            MAX_PRIVATE_FILES, //
         },
     },
 };
@@ -50,15 +55,14 @@ use core::{
 pub const MAX_OF_KIND: usize = 8;
 
 /// The most entries that one [`DescriptorTable::flush`] produces.
-pub const MAX_CHANGES: usize = 2 * MAX_OF_KIND + 1;
+pub const MAX_CHANGES: usize = 2 * MAX_OF_KIND + 2 * MAX_PRIVATE_FILES + 2;
 
 /// The way in which the guest uses a descriptor.
 #[derive(Clone, Copy)]
 enum LocalAccess {
     Cached(CachedDescriptor),
     Direct(DirectDescriptor),
-    /// The guest may defer appends of this many more bytes.
-    Append(usize),
+    Private(CachedDescriptor),
 }
 
 /// The descriptors that a [flush](DescriptorTable::flush) returns to home.
@@ -72,26 +76,38 @@ pub enum ReleaseScope<'a> {
 
 impl ReleaseScope<'_> {
     fn includes(self, fd: u32, access: &LocalAccess) -> bool {
-        const MAP_ANONYMOUS: u64 = 0x20;
-
-        let (nr, args) = match (self, access) {
-            (Self::Nothing, _) => return false,
-            (Self::Everything, _) | (_, LocalAccess::Append(_)) => return true,
-            (Self::Before(nr, args), _) => (nr, args),
-        };
-        let (is_used, is_direct) = (
-            fd == args[0] as u32,
-            matches!(access, LocalAccess::Direct(_)),
-        );
-        match syscall::operation(nr) {
-            CallOp::Inert | CallOp::Lookup(_) | CallOp::Stat => false,
-            // A mapping must show the process's own writes, which takes a call at home.
-            CallOp::Map => is_direct && args[3] & MAP_ANONYMOUS == 0,
-            CallOp::Transfer(it) if it.start == TransferStart::Offset => is_direct && is_used,
-            CallOp::Transfer(_) | CallOp::Seek | CallOp::List => is_used,
-            CallOp::Close | CallOp::Fcntl => is_used,
-            _ => true,
+        match (self, access) {
+            (Self::Everything, _) => true,
+            // The reply replaces all private files.
+            (Self::Nothing, _) | (_, LocalAccess::Private(_)) => false,
+            (Self::Before(nr, args), LocalAccess::Cached(_)) => {
+                CallReach::of_files(nr, args).includes(fd)
+            }
+            (Self::Before(nr, args), LocalAccess::Direct(_)) => affects_direct(nr, args, fd),
         }
+    }
+
+    /// Returns the local pipes that the scope includes.
+    pub fn pipes(self) -> CallReach {
+        match self {
+            Self::Nothing => CallReach::Nothing,
+            Self::Before(nr, args) => CallReach::of_pipes(nr, args),
+            Self::Everything => CallReach::All,
+        }
+    }
+}
+
+fn affects_direct(nr: u32, args: &Args, fd: u32) -> bool {
+    const MAP_ANONYMOUS: u64 = 0x20;
+
+    match syscall::operation(nr) {
+        CallOp::Inert | CallOp::Lookup(_) | CallOp::Stat => false,
+        // A mapping must show the process's own writes, which takes a call at home.
+        CallOp::Map => args[3] & MAP_ANONYMOUS == 0,
+        CallOp::Transfer(_) | CallOp::Seek | CallOp::List | CallOp::Close | CallOp::Fcntl => {
+            fd == args[0] as u32
+        }
+        _ => true,
     }
 }
 
@@ -102,21 +118,27 @@ pub struct HandedOver {
     pub free: u64,
     pub cached: Option<(u32, Handover)>,
     pub direct: Option<(u32, DirectFile)>,
-    pub append: Option<u32>,
+    pub private: [Option<PrivateFile>; MAX_PRIVATE_FILES],
+    /// Home has taken back all earlier cached descriptors.
+    pub replaces_cached: bool,
 }
 
 /// The local descriptors of a process.
 #[derive(Default)]
 pub struct DescriptorTable {
-    /// The newest first. There is room for all cached and direct descriptors, and for one append.
-    slots: [Option<(u32, LocalAccess)>; 2 * MAX_OF_KIND + 1],
+    /// The newest first. There is room for the most descriptors of each kind.
+    slots: [Option<(u32, LocalAccess)>; 2 * MAX_OF_KIND + MAX_PRIVATE_FILES],
     /// See [`HandedOver::free`].
     free: u64,
-    /// The fields of the next [`Deferred::Reads`].
+    /// The fields of the next [`Deferred::Reads`], and of the next [`Deferred::Written`].
     reads: (u64, u64),
+    writes: (u64, u64),
+    budget: WriteBudget,
     /// Home lacks a change that other processes can observe. A process that learns of a direct write
     /// could then find the home node behind.
     is_ahead: bool,
+    /// A direct transfer has followed the latest call.
+    has_transferred: bool,
 }
 
 impl DescriptorTable {
@@ -149,28 +171,41 @@ impl DescriptorTable {
         }
     }
 
-    /// Applies the reply to the call of `ticket`. Without a `view`, the thread can only append.
+    /// Applies the reply to the call of `ticket`. Without a `view`, the table becomes empty.
     pub fn renew(&mut self, ticket: &CacheTicket, view: Option<ThreadView>, new: &HandedOver) {
-        self.forget_if(|_, access| match (access, &view) {
-            (LocalAccess::Cached(_), Some(_)) => false,
+        let is_private = |fd| new.private.iter().flatten().any(|it| it.fd == fd);
+        self.forget_if(|fd, access| match (access, &view) {
+            (LocalAccess::Cached(_), Some(_)) => new.replaces_cached,
+            (LocalAccess::Private(_), Some(_)) => !is_private(fd),
             (LocalAccess::Direct(it), Some(view)) => !it.is_valid(view, ticket.sent_ms()),
             _ => true,
         });
         self.free = view.map_or(0, |_| new.free);
-        if let Some(fd) = new.append {
-            self.insert(fd, LocalAccess::Append(MAX_DEFERRED_BYTES));
+        self.budget = WriteBudget::FULL;
+        let Some(view) = view else {
+            return;
+        };
+        for file in new.private.iter().flatten() {
+            let descriptor = self.continued(file.fd, CachedDescriptor::private(file, view));
+            self.insert(file.fd, LocalAccess::Private(descriptor));
         }
-        if let Some((view, (fd, file))) = view.zip(new.cached) {
-            let mut descriptor = CachedDescriptor::new(file, view, ticket.expires_ms());
-            if let Some(old) = self.cached_mut(fd) {
-                descriptor.sequence = old.sequence;
-            }
+        if let Some((fd, file)) = new.cached {
+            let descriptor = CachedDescriptor::new(file, view, ticket.expires_ms());
+            let descriptor = self.continued(fd, descriptor);
             self.insert(fd, LocalAccess::Cached(descriptor));
         }
-        if let Some((view, (fd, file))) = view.zip(new.direct) {
+        if let Some((fd, file)) = new.direct {
             let descriptor = DirectDescriptor::new(fd, file, view, ticket.sent_ms());
             self.insert(fd, LocalAccess::Direct(descriptor));
         }
+    }
+
+    /// Returns `new` with the readahead that `fd` has reached.
+    fn continued(&mut self, fd: u32, mut new: CachedDescriptor) -> CachedDescriptor {
+        if let Some(old) = self.cached_mut(fd) {
+            new.sequence = old.sequence;
+        }
+        new
     }
 
     /// Passes the entries that bring home up to date to `journal`, and then forgets the descriptors
@@ -178,17 +213,20 @@ impl DescriptorTable {
     pub fn flush(&mut self, release: ReleaseScope<'_>, journal: impl FnMut(Deferred)) {
         let (calls, bytes) = core::mem::take(&mut self.reads);
         let reads = ((calls, bytes) != (0, 0)).then_some(Deferred::Reads { calls, bytes });
+        let (calls, bytes) = core::mem::take(&mut self.writes);
+        let writes = ((calls, bytes) != (0, 0)).then_some(Deferred::Written { calls, bytes });
         let slots = self.slots.iter_mut().flatten();
-        let changes = slots.filter_map(|(fd, access)| match access {
-            LocalAccess::Cached(it) => it.take_change(*fd),
-            LocalAccess::Direct(it) => it.take_change(),
-            LocalAccess::Append(_) => None,
+        let changes = slots.flat_map(|(fd, access)| match access {
+            LocalAccess::Cached(it) | LocalAccess::Private(it) => {
+                [it.take_change(*fd), it.take_access(*fd)]
+            }
+            LocalAccess::Direct(it) => [it.take_change(), None],
         });
-        changes.chain(reads).for_each(journal);
+        changes.chain([reads, writes]).flatten().for_each(journal);
         self.forget_if(|fd, access| release.includes(fd, access));
         match release {
             ReleaseScope::Nothing => {}
-            ReleaseScope::Before(..) => self.is_ahead = false,
+            ReleaseScope::Before(..) => (self.is_ahead, self.has_transferred) = (false, false),
             ReleaseScope::Everything => self.free = 0,
         }
     }
@@ -206,8 +244,8 @@ impl DescriptorTable {
 
     fn cached_mut(&mut self, fd: u32) -> Option<&mut CachedDescriptor> {
         match self.find(fd)? {
-            LocalAccess::Cached(descriptor) => Some(descriptor),
-            _ => None,
+            LocalAccess::Cached(it) | LocalAccess::Private(it) => Some(it),
+            LocalAccess::Direct(_) => None,
         }
     }
 
@@ -253,11 +291,8 @@ impl DescriptorTable {
 
     /// Records a read of the program that has returned `range`, and what home has read for it.
     pub fn count_read(&mut self, fd: u32, range: &Range<u64>, fetched: Option<u64>) {
-        let (calls, bytes) = &mut self.reads;
-        *calls = calls.wrapping_add(fetched.is_none().into());
-        *bytes = bytes
-            .wrapping_add(range.end - range.start)
-            .wrapping_sub(fetched.unwrap_or(0));
+        let bytes = (range.end - range.start).wrapping_sub(fetched.unwrap_or(0));
+        self.count_io(false, fetched.is_none().into(), bytes);
         if let Some(descriptor) = self.cached_mut(fd) {
             descriptor.add_read(range);
         }
@@ -267,7 +302,10 @@ impl DescriptorTable {
     pub fn dispatch(&mut self, nr: u32, args: &Args, now_ms: u64) -> Option<LocalRoute> {
         let ([fd, second, third, ..], is_ahead) = (*args, self.is_ahead);
         match (self.find(fd as u32)?, syscall::operation(nr)) {
-            (LocalAccess::Cached(_), _) => Some(LocalRoute::Cached),
+            (LocalAccess::Private(_), CallOp::Transfer(it)) if it.is_write => {
+                PlainTransfer::parse(nr, args).map(LocalRoute::Write)
+            }
+            (LocalAccess::Cached(_) | LocalAccess::Private(_), _) => Some(LocalRoute::Cached),
             (LocalAccess::Direct(it), CallOp::Seek) => {
                 it.seek(second as i64, third as u32).map(LocalRoute::Moved)
             }
@@ -275,26 +313,48 @@ impl DescriptorTable {
                 let call = DataCall::parse(nr, args).filter(|it| !it.is_write || !is_ahead)?;
                 Some(LocalRoute::Direct(call, it.begin(&call, now_ms)?))
             }
-            (LocalAccess::Append(room), CallOp::Transfer(ReadWrite::WRITE)) => (1..=*room as u64)
-                .contains(&third)
-                .then_some(LocalRoute::Append),
-            (LocalAccess::Append(_), _) => None,
         }
     }
 
     /// Records the result of a [`LocalRoute::Direct`].
     pub fn add_transfer(&mut self, call: &DataCall, done: &Transferred) {
+        self.has_transferred = true;
         if let Some(LocalAccess::Direct(descriptor)) = self.find(call.fd) {
             descriptor.complete(call, done);
         }
     }
 
-    /// Records that a [`LocalRoute::Append`] has deferred `len` bytes.
-    pub fn add_append(&mut self, fd: u32, len: usize) {
-        self.is_ahead = true;
-        if let Some(LocalAccess::Append(room)) = self.find(fd) {
-            *room = room.saturating_sub(len);
+    /// Accepts a [`LocalRoute::Write`], whose data the caller must then send before any other message.
+    /// Returns its place, and the descriptor as it was before.
+    pub fn add_write(&mut self, call: &PlainTransfer) -> Option<(WriteHeader, CachedDescriptor)> {
+        let mut budget = self.budget;
+        let descriptor = self.cached_mut(call.fd)?;
+        let before = *descriptor;
+        let private = descriptor.private.as_mut()?;
+        let write = private.place(call, before.size, before.position)?;
+        budget.charge(private, &write)?;
+        descriptor.size = before.size.max(write.end());
+        if call.offset.is_none() {
+            descriptor.position = write.end();
         }
+        (self.budget, self.is_ahead) = (budget, true);
+        self.count_io(true, 1, call.count);
+        Some((write, before))
+    }
+
+    /// Adds to the reads or the writes in `/proc/PID/io`.
+    pub fn count_io(&mut self, is_write: bool, calls: u64, bytes: u64) {
+        let counts = match is_write {
+            true => &mut self.writes,
+            false => &mut self.reads,
+        };
+        *counts = (counts.0.wrapping_add(calls), counts.1.wrapping_add(bytes));
+    }
+
+    /// Returns whether the process may use a local pipe. The other end could otherwise learn of a
+    /// change that home, or the name cache, does not have.
+    pub fn is_settled(&self) -> bool {
+        !self.is_ahead && !self.has_transferred
     }
 }
 
@@ -305,8 +365,8 @@ pub enum LocalRoute {
     Cached,
     /// At the server of the file, from the position in the [`DirectFile`].
     Direct(DataCall, DirectFile),
-    /// By deferring the data.
-    Append,
+    /// By deferring the data for a private file.
+    Write(PlainTransfer),
     /// The call was a seek on a direct descriptor, and has returned this position.
     Moved(u64),
 }

@@ -6,6 +6,14 @@ use super::{
     direct::DirectFile,
     journal::JournalEntries,
     pages::FileRef,
+    pipes::{
+        PipeEnd,
+        MAX_PIPES, //
+    },
+    private::{
+        PrivateFile,
+        MAX_PRIVATE_FILES, //
+    },
     Flags,
     List,
     Malformed,
@@ -135,6 +143,10 @@ pub enum HandoverFlag {
     MayExec = 2,
     /// The guest may map the file with `MAP_SHARED`.
     MayShare = 4,
+    /// Another thread uses the descriptor too, so the guest must not use the position.
+    NoPosition = 8,
+    /// Another thread could forge the replies, so the content is cached for this process alone.
+    Threaded = 16,
 }
 
 /// Asks home to execute a system call.
@@ -163,6 +175,8 @@ pub struct Call<'a> {
     pub notices_seen: u64,
     /// The bytes of a read or write that the guest offers to [transfer](super::direct), or 0.
     pub direct_len: u64,
+    /// The bytes of a write that have gone to a local pipe before its return.
+    pub done: u32,
     /// Present if the call reads the usage of the thread, or ends its program.
     pub memory: Option<MemoryUsage>,
     /// The calls that the guest has completed since its last message.
@@ -211,7 +225,12 @@ pub struct Reply<'a> {
     pub file: Option<Handover>,
     /// The file that the call has read or written, if it becomes a direct descriptor.
     pub direct: Option<DirectFile>,
-    /// The number of bytes at the end of `data` that are the whole content of `file`.
+    /// All private files of the process.
+    pub private: List<'a, PrivateFile, MAX_PRIVATE_FILES>,
+    /// All ends of pipes that the process may keep.
+    pub pipes: List<'a, PipeEnd, MAX_PIPES>,
+    /// The number of bytes at the end of `data` that are the whole content of `file`, or of the
+    /// pipe that the call has used.
     pub content_len: u32,
     /// Bytes that the call wrote to user memory, laid out by the system-call table.
     pub data: &'a [u8],
@@ -244,6 +263,8 @@ pub enum CallFlag {
     /// The guest's node has no memory for the call's output. Home has the call restarted, unless a
     /// signal is pending, which must meet the call.
     Starved = 16,
+    /// The call reads or writes a pipe whose loan both ends have accepted, so the loan may begin.
+    PipeReady = 32,
 }
 
 /// The properties of a [`Reply`].
@@ -268,6 +289,10 @@ pub enum ReplyFlag {
     MayDeferLayout = 64,
     /// The descriptor that the call has opened or used is a file for direct access.
     IsDirect = 128,
-    /// The guest may defer further appends to the descriptor that it has written to.
-    MayDeferWrites = 256,
+    /// Until its next call or pause, a thread that keeps no journal may use cached descriptors.
+    MayRead = 256,
+    /// Another thread has taken back the cached descriptors from earlier replies.
+    DescriptorsLost = 512,
+    /// The call has not run, because its pipe has been lent. The guest repeats it.
+    Repeat = 1024,
 }

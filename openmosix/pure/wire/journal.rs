@@ -13,9 +13,6 @@ use super::{
 /// The maximum number of entries in a message.
 pub const MAX_ENTRIES: usize = 256;
 
-/// The most bytes that a guest appends to a file between two round trips.
-pub const MAX_DEFERRED_BYTES: usize = 256 << 10;
-
 /// Entries in the order of the calls.
 pub type JournalEntries<'a> = List<'a, Deferred, MAX_ENTRIES>;
 
@@ -25,18 +22,6 @@ pub type JournalEntries<'a> = List<'a, Deferred, MAX_ENTRIES>;
 pub struct Journal<'a> {
     /// The entries.
     pub entries: JournalEntries<'a>,
-}
-
-/// Deferred writes. There is no reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Wire)]
-#[wire(kind = 0x57, sender = guest, max = 8 + MAX_DEFERRED_BYTES)]
-pub struct Writes<'a> {
-    /// The descriptor of the latest call.
-    pub fd: u32,
-    /// The number of calls.
-    pub calls: u32,
-    /// The data of all of them.
-    pub data: &'a [u8],
 }
 
 /// The arguments of a successful `mmap()`.
@@ -166,4 +151,12 @@ pub enum Deferred {
     Direct(DirectProgress) = 13,
     /// Like `Direct`, if the last call is a write that is [in doubt](Transferred::IN_DOUBT).
     DirectInDoubt(DirectProgress) = 14,
+    /// Like `Reads`, for writes to private files and local pipes.
+    Written {
+        #[wire(pad = 4)]
+        calls: u64,
+        bytes: u64,
+    } = 15,
+    /// A private file has been read, which may update its access time.
+    Accessed { fd: u32 } = 16,
 }

@@ -111,6 +111,22 @@ pub struct List<'a, T, const MAX: usize> {
 }
 
 impl<'a, T: Fixed<'a>, const MAX: usize> List<'a, T, MAX> {
+    /// Returns the list of `records`, which it encodes in `buffer`.
+    pub fn encode<'r>(
+        mut records: impl Iterator<Item = &'r T>,
+        buffer: &'a mut [u8],
+    ) -> Result<Self, Malformed>
+    where
+        T: 'r,
+    {
+        let (len, mut rest) = (buffer.len(), &mut *buffer);
+        records
+            .try_for_each(|record| record.put(&mut rest))
+            .map_err(|Full| Malformed)?;
+        let used = len - rest.len();
+        Self::new(buffer.get(..used).ok_or(Malformed)?)
+    }
+
     /// Returns the list whose encoded records are `bytes`.
     pub fn new(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let records = Records::new(bytes)?;

@@ -3,7 +3,7 @@
 
 import wire_codec as c
 
-VERSION = 36
+VERSION = 37
 
 Ping = c.message("Ping", 0x01)
 Leave = c.message("Leave", 0x02)
@@ -83,7 +83,7 @@ Guards = c.message("Guards", 0x2c, regions=c.Array(GuardRecord))
 Commit = c.message("Commit", 0x30)
 Committed = c.message("Committed", 0x31)
 Abort = c.message("Abort", 0x32, reason=c.U16, text=c.Octets())
-CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4, WANTS_CONTENT=8, STARVED=16)
+CallFlag = c.bits("CallFlag", CARRIED=1, WANTS_VIEW=2, HAS_SIGNALS=4, WANTS_CONTENT=8, STARVED=16, PIPE_READY=32)
 CallTotals = c.record("CallTotals", local_calls=c.U64, overhead_ns=c.U64)
 MemoryUsage = c.record("MemoryUsage", peak=c.U64, minor_faults=c.U64, major_faults=c.U64)
 NewMapping = c.record("NewMapping", fd=c.U32, addr=c.U64, len=c.U64, prot=c.U32, flags=c.U32, offset=c.U64, lease=c.U64)
@@ -114,20 +114,24 @@ Deferred.Reads = c.variant(
 )
 Deferred.Direct = c.variant("Direct", Deferred, 13, value=DirectProgress)
 Deferred.DirectInDoubt = c.variant("DirectInDoubt", Deferred, 14, value=DirectProgress)
+Deferred.Written = c.variant(
+    "Written", Deferred, 15, before_calls=c.Integer(4), calls=c.U64, bytes=c.U64, padding=c.Integer(24),
+)
+Deferred.Accessed = c.variant("Accessed", Deferred, 16, fd=c.U32, padding=c.Integer(40))
 Call = c.message(
     "Call", 0x40, nr=c.U32, flags=c.U32, args=c.Array(c.U64, 6), blocked=c.U64, cpu_ns=c.U64, ip=c.U64, sp=c.U64,
-    resident=c.U64, totals=CallTotals, notices_seen=c.U64, direct_len=c.U64, memory=c.Counted(MemoryUsage),
+    resident=c.U64, totals=CallTotals, notices_seen=c.U64, direct_len=c.U64, done=c.U32, memory=c.Counted(MemoryUsage),
     journal=c.Counted(Deferred), data=c.Octets(),
 )
 ReplyFlag = c.bits(
     "ReplyFlag", RECALL=1, ANSWERED=2, RESTARTS=4, QUIET=8, NOTICES_LOST=16, MAY_DEFER=32, MAY_DEFER_LAYOUT=64,
-    IS_DIRECT=128, MAY_DEFER_WRITES=256,
+    IS_DIRECT=128, MAY_READ=256, DESCRIPTORS_LOST=512, REPEAT=1024,
 )
 ResourceLimits = c.record("ResourceLimits", stack_soft=c.U64, stack_hard=c.U64, space=c.U64)
 LookupScope = c.record("LookupScope", view=c.U64, cwd=c.U64, fs_version=c.U64)
 WalkStep = c.record("WalkStep", id=c.U64, lease=c.U64)
 DirectoryFilter = c.record("DirectoryFilter", prefix_len=c.U16, bits=c.Octets(256))
-HandoverFlag = c.bits("HandoverFlag", DIRECTORY=1, MAY_EXEC=2, MAY_SHARE=4)
+HandoverFlag = c.bits("HandoverFlag", DIRECTORY=1, MAY_EXEC=2, MAY_SHARE=4, NO_POSITION=8, THREADED=16)
 Handover = c.record(
     "Handover", flags=c.U64, leases=c.Array(c.U64, 2), file=c.U64, pin=c.U64, position=c.U64, stat=c.Octets(144),
 )
@@ -135,11 +139,18 @@ DirectAccess = c.bits("DirectAccess", READ=1, WRITE=2)
 DirectFile = c.record(
     "DirectFile", server=c.U16, access=c.U16, write_flags=c.U32, handle=c.U64, share=c.U64, position=c.U64,
 )
+PrivateAccess = c.bits("PrivateAccess", READ=1, WRITE=2, APPEND=4)
+PrivateFile = c.record(
+    "PrivateFile", fd=c.U32, access=c.U32, lease=c.U64, size=c.U64, position=c.U64, written=c.Array(c.U64, 2),
+)
+PipeFlag = c.bits("PipeFlag", WRITES=1, LENT=2)
+PipeEnd = c.record("PipeEnd", loan=c.U64, fd=c.U32, flags=c.U32, capacity=c.U32)
 Reply = c.message(
     "Reply", 0x41, result=c.I64, blocked=c.U64, cpu_ns=c.U64, flags=c.U16, created=c.U32, before_file_ref=c.Integer(2),
     file_ref=FileRef, home_ns=c.U64, limits=ResourceLimits, scope=LookupScope, latest_notice=c.U64,
     notices=c.Counted(c.U64), steps=c.Counted(WalkStep), filter=c.Counted(DirectoryFilter), siblings=c.Counted(c.U8),
-    free_descriptors=c.U64, file=c.Counted(Handover), direct=c.Counted(DirectFile), content_len=c.U32, data=c.Octets(),
+    free_descriptors=c.U64, file=c.Counted(Handover), direct=c.Counted(DirectFile), private=c.Counted(PrivateFile),
+    pipes=c.Counted(PipeEnd), content_len=c.U32, data=c.Octets(),
 )
 Signal = c.message("Signal", 0x42, info=c.Octets(128), action=ActionRecord, blocked=c.U64, saved=c.U64, has_saved=c.U64)
 Pause = c.message("Pause", 0x43)
@@ -162,7 +173,7 @@ Journal = c.message("Journal", 0x53, entries=c.Counted(Deferred))
 Redirect = c.message("Redirect", 0x54, file=DirectFile)
 Transferred = c.message("Transferred", 0x55, result=c.I64, position=c.U64)
 Declined = c.message("Declined", 0x56)
-Writes = c.message("Writes", 0x57, fd=c.U32, calls=c.U32, data=c.Octets())
+Writes = c.message("Writes", 0x57, records=c.Octets())
 FilterQuery = c.message("FilterQuery", 0x58, nr=c.U32, args=c.Array(c.U64, 6), ip=c.U64, sp=c.U64)
 FilterReply = c.message("FilterReply", 0x59, action=c.U32, allowed=c.Array(c.U64, 8))
 UpdateOp = c.numbers("UpdateOp", ADD=1, AND=2, OR=3, XOR=4, NEGATE=5, SWAP=6, COMPARE_SWAP=7)
@@ -170,6 +181,7 @@ Update = c.record("Update", op=c.U32, operand=c.Array(c.U64, 2), expected=c.Arra
 Access = c.message("Access", 0x5a, addr=c.U64, robust_futex=c.U64, len=c.U16, update=c.Counted(Update), data=c.Octets())
 AccessFlag = c.bits("AccessFlag", NEEDS_HOME=1, BUS_ERROR=2, PAUSE=4)
 Accessed = c.message("Accessed", 0x5b, flags=c.U16, failed_at=c.U16, data=c.Octets())
+PipeReturn = c.message("PipeReturn", 0x5c, loan=c.U64, has_content=c.U64, content=c.Octets())
 Fetch = c.message("Fetch", 0x60, addr=c.U64, count=c.U64)
 NoPageCause = c.numbers("NoPageCause", FAULT=1, EMPTY=2, LOST=3, CHANGED=4)
 NoPage = c.message("NoPage", 0x61, addr=c.U64, count=c.U32, why=c.U32)

@@ -23,6 +23,7 @@ mod gossip;
 mod isa;
 mod mask;
 mod membership;
+mod pipeline;
 mod programs;
 mod promise;
 mod room;

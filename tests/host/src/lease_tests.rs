@@ -17,6 +17,7 @@
 
 mod client;
 mod contention;
+mod exclusive;
 mod holder;
 pub(crate) mod map;
 mod scenarios;

@@ -9,9 +9,11 @@
     reason = "a test fails by panicking"
 )]
 
-mod append;
 mod cached;
 mod direct;
+mod pipes;
+mod private;
+mod threads;
 
 use crate::{
     local::table::{DescriptorTable, HandedOver, ReleaseScope},

@@ -159,6 +159,7 @@ pub fn meaning(word: &str) -> Option<&'static str> {
         "best" => "the current node has the lowest cost",
         "little" => "the gain on another node is too small",
         "data" => "the target node has the files that the process reads or writes",
+        "pipeline" => "the adjacent stage of the pipeline runs on the target node",
         "costly" => "a migration would cost too much of the time that it gains",
         "loss" => "running away from home was measured to be slower",
         "later" => "other processes migrate first",

@@ -78,7 +78,7 @@ impl Trace {
             io: IoCounts {
                 calls: [reads?, writes?],
                 bytes: [read_bytes?, written_bytes?],
-                reads_at_home: false,
+                ..IoCounts::default()
             },
             children: vec![],
         };

@@ -25,7 +25,9 @@ pub(super) const CALLS: &[Entry] = &[
     call(26, "msync", special(Special::Msync), &[]),
     // Which pages are resident is a fact of the node that has them.
     bare(27, "mincore", special(Special::Mincore)).follows(&[0, 2]),
-    call(28, "madvise", special(Special::Madvise), &[]).follows(&[0]),
+    call(28, "madvise", special(Special::Madvise), &[])
+        .does(Inert)
+        .follows(&[0]),
     home(29, "shmget", &[]),
     // Memory of several processes.
     bare(30, "shmat", HOME_FIRST),

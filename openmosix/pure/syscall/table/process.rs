@@ -14,7 +14,7 @@ const RUSAGE: Param = put(size(144));
 
 pub(super) const CALLS: &[Entry] = &[
     bare(24, "sched_yield", GUEST).follows(&[]),
-    call(39, "getpid", special(Special::OwnId), &[]),
+    call(39, "getpid", special(Special::OwnId), &[]).does(Inert),
     call(56, "clone", special(Special::Clone), &[])
         .follows(&[1, 2, 3, 4])
         .does(CallOp::Clone(CloneForm::Registers)),
@@ -38,7 +38,8 @@ pub(super) const CALLS: &[Entry] = &[
             V,
             put_when(size(144), Back::Positive),
         ],
-    ),
+    )
+    .does(Inert),
     // Writes single fields of the first 28 bytes, whether it finds a child or not.
     home(
         247,
@@ -63,12 +64,12 @@ pub(super) const CALLS: &[Entry] = &[
         &[V, V, get(size(16)), RLIMIT],
     ),
     bare(101, "ptrace", HOME_FIRST),
-    home(102, "getuid", &[]),
-    home(104, "getgid", &[]),
+    home(102, "getuid", &[]).does(Inert),
+    home(104, "getgid", &[]).does(Inert),
     home(105, "setuid", &[]),
     home(106, "setgid", &[]),
-    home(107, "geteuid", &[]),
-    home(108, "getegid", &[]),
+    home(107, "geteuid", &[]).does(Inert),
+    home(108, "getegid", &[]).does(Inert),
     home(109, "setpgid", &[]),
     home(110, "getppid", &[]),
     home(111, "getpgrp", &[]),
@@ -108,7 +109,7 @@ pub(super) const CALLS: &[Entry] = &[
     home(147, "sched_get_priority_min", &[]),
     home(148, "sched_rr_get_interval", &[V, put(size(16))]),
     home(203, "sched_setaffinity", &[V, V, get(uint(1))]),
-    home(204, "sched_getaffinity", &[V, V, returned(uint(1))]),
+    home(204, "sched_getaffinity", &[V, V, returned(uint(1))]).does(Inert),
     home(315, "sched_getattr", &[V, update(uint(2)), V, V]),
     // State of the CPU that the process runs on.
     bare(154, "modify_ldt", HOME_FIRST),

@@ -20,15 +20,17 @@ pub(super) const CALLS: &[Entry] = &[
         "rt_sigaction",
         special(Special::SigAction),
         &[V, get(size(32)), put(size(32)), V],
-    ),
+    )
+    .does(Inert),
     call(
         14,
         "rt_sigprocmask",
         special(Special::SigProcMask),
         &[V, get(long(3)), put(long(3)), V],
-    ),
+    )
+    .does(Inert),
     bare(15, "rt_sigreturn", special(Special::SigReturn)).follows(&[]),
-    home(34, "pause", &[]),
+    home(34, "pause", &[]).does(Inert),
     home(62, "kill", &[]),
     home(127, "rt_sigpending", &[put(long(1)), V]),
     home(
@@ -38,7 +40,7 @@ pub(super) const CALLS: &[Entry] = &[
     )
     .times_out(2, Timespec),
     home(129, "rt_sigqueueinfo", &[V, V, SIGINFO_IN]),
-    home(130, "rt_sigsuspend", &[get(long(1)), V]),
+    home(130, "rt_sigsuspend", &[get(long(1)), V]).does(Inert),
     // The frames are built on the guest's node, which therefore owns the stack for them.
     bare(131, "sigaltstack", GUEST).follows(&[0, 1]),
     home(200, "tkill", &[]),

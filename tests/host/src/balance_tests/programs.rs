@@ -35,7 +35,7 @@ fn writes(calls: u64, bytes: u64) -> IoCounts {
     IoCounts {
         calls: [0, calls],
         bytes: [0, bytes],
-        reads_at_home: false,
+        ..IoCounts::default()
     }
 }
 
@@ -187,6 +187,7 @@ fn reads_count_as_calls_only_if_home_would_serve_them() {
             calls: [900, 10],
             bytes: [4_000, 100],
             reads_at_home,
+            ..IoCounts::default()
         };
         let rates = ProgramHistory::so_far(&ProgramRun {
             io,
@@ -196,6 +197,18 @@ fn reads_count_as_calls_only_if_home_would_serve_them() {
         (rates.calls, rates.bytes)
     };
     assert_eq!([rates(false), rates(true)], [(10, 1_100), (910, 4_100)]);
+}
+
+#[test]
+fn the_io_of_private_files_counts_mostly_by_its_written_bytes() {
+    let io = IoCounts {
+        calls: [28_800, 3_200],
+        bytes: [120 << 20, 10 << 20],
+        writes_files: true,
+        updates_files: true,
+        ..IoCounts::default()
+    };
+    assert_eq!((io.forwarded_calls(), io.fetched_bytes()), (120, 10 << 20));
 }
 
 #[test]

@@ -128,6 +128,8 @@ impl Outgoing {
             siblings: List::new(&self.siblings).unwrap(),
             free_descriptors: 0,
             file: self.file,
+            private: List::new(&[]).unwrap(),
+            pipes: List::new(&[]).unwrap(),
             direct: None,
             content_len: 0,
             data: &self.answer.1,

@@ -15,10 +15,10 @@ use proptest::prelude::*;
 const ENTRY_LEN: usize = 48;
 
 /// The size of the fields before the journal.
-const CALL_FIXED: usize = 130;
+const CALL_FIXED: usize = 134;
 
 /// Returns one change of each kind, in the order of their numbers, with the given field values.
-fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 14] {
+fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 16] {
     let fd = number;
     let progress = DirectProgress {
         fd,
@@ -67,6 +67,8 @@ fn changes(number: u32, [a, b, c, d, e]: [u64; 5]) -> [Deferred; 14] {
         Deferred::Reads { calls: a, bytes: b },
         Deferred::Direct(progress),
         Deferred::DirectInDoubt(progress),
+        Deferred::Written { calls: a, bytes: b },
+        Deferred::Accessed { fd: number },
     ]
 }
 

@@ -23,8 +23,8 @@ fn payload(notices: usize, steps: usize, files: usize) -> Vec<u8> {
     bytes.extend(0xf0_u64.to_le_bytes());
     bytes.extend(u16::try_from(files).unwrap().to_le_bytes());
     bytes.extend(vec![0xff; files * FILE_LEN]);
-    // No direct descriptor, and no content.
-    bytes.extend([0; 6]);
+    // No direct descriptor, private file or pipe, and no content.
+    bytes.extend([0; 10]);
     bytes
 }
 

@@ -37,7 +37,7 @@ use crate::wire::{
         Cpu, Guards, ImageEnd, ImageStart, Installed, Mm, REGISTERS, Signals, Task, TaskRecord,
         Thread, Vmas,
     },
-    journal::{Journal, Writes},
+    journal::Journal,
     life::{
         Evict, Fault, Forked, HomeNeed, Kill, MemoryRequest, Pause, Paused, Quiesced, Recall,
         Resume, Signal, Stale, Usage,
@@ -46,10 +46,12 @@ use crate::wire::{
         Bytes, CancelMemory, Done, EvictRefused, Fetch, FetchFile, FetchShared, FileRef, NoPage,
         NoPageCause, Pages, Peek, Poke, PokeKind, SetClocks, Terminate, UsageRequest, Zeros,
     },
+    pipes::PipeReturn,
     prepare::{
         Abort, Allocate, Clock, ClockRequest, Commit, Committed, EarlyJoin, Join, Prepare,
         PrepareFlag, Ready, Reason, Refused,
     },
+    private::Writes,
     seccomp::{FilterQuery, FilterReply},
 };
 
@@ -241,6 +243,7 @@ fn call(kind: Kind) -> Vec<u8> {
             },
             notices_seen: 18,
             direct_len: 19,
+            done: 23,
             memory: Some(MemoryUsage {
                 peak: 20,
                 minor_faults: 21,
@@ -278,6 +281,8 @@ fn call(kind: Kind) -> Vec<u8> {
             siblings: List::new(b"a.h\0b.h\0").unwrap(),
             free_descriptors: 15,
             file: Some(open_file()),
+            private: List::new(&count(0x70, 48)).unwrap(),
+            pipes: List::new(&count(0x80, 2 * 20)).unwrap(),
             direct: Some(decode(&count(0x70, 32)).unwrap()),
             content_len: 2,
             data: b"root",
@@ -362,9 +367,12 @@ fn recall(kind: Kind) -> Vec<u8> {
         }),
         Kind::Declined => encode(&Declined {}),
         Kind::Writes => encode(&Writes {
-            fd: 1,
-            calls: 2,
-            data: b"text",
+            records: b"\x01\0\0\0\x04\0\0\0\x02\0\0\0\0\0\0\0text",
+        }),
+        Kind::PipeReturn => encode(&PipeReturn {
+            loan: 1,
+            has_content: 1,
+            content: b"text",
         }),
         Kind::Journal => encode(&Journal {
             entries: List::new(&journal::samples()).unwrap(),

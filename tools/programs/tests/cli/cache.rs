@@ -30,7 +30,10 @@ fn is_shown_changed_and_applied() {
         assert_eq!(mosctl(&tree, &["set", "cache"]).data(), format!("{word}\n"));
     }
     let text = mosctl(&tree, &["set", "cache", "1"]).failure(2);
-    assert_eq!(text, "mosctl: cache must be one of on, writethrough, off, defer, verify, not '1'\n");
+    assert_eq!(
+        text,
+        "mosctl: cache must be one of on, writethrough, off, defer, verify, not '1'\n"
+    );
     mosctl(&tree, &["apply"]).data();
     assert_eq!(tree.read(CACHE), "off\n");
 }
