@@ -111,6 +111,8 @@ static int call(const char *which, long count)
 		file = must(mkstemp(name));
 		must(unlink(name));
 		must(write(file, block, 4096));
+		/* A second descriptor keeps the reads at home. */
+		must(dup(file));
 		turn = read4k_call;
 	}
 	return when_asked(turn, count);

@@ -30,7 +30,6 @@ static void run_threads(void *(*run)(void *), void (*meanwhile)(void))
 
 static void *use_files(void *unused)
 {
-	char entries[PAGE];
 	struct stat status;
 	int fd;
 
@@ -44,14 +43,6 @@ static void *use_files(void *unused)
 		}
 		must(close(fd));
 	}
-	/* Each listing has ".", ".." and "file", in 24 bytes each, and then ends. */
-	with_trips(READS / 20) {
-		fd = must(open(".", O_RDONLY | O_DIRECTORY));
-		expect_equal(syscall(SYS_getdents64, fd, entries, sizeof(entries)), 3 * 24);
-		for (int i = 0; i < READS / 4; i++)
-			expect_equal(syscall(SYS_getdents64, fd, entries, sizeof(entries)), 0);
-		must(close(fd));
-	}
 	return unused;
 }
 
@@ -59,7 +50,6 @@ static void one_reader(void)
 {
 	begin();
 	create("file");
-	settle(".");
 	leave();
 	join_thread(start_thread(use_files, NULL));
 	start_idle_threads(1);

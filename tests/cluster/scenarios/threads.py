@@ -21,7 +21,7 @@ def run(case, cluster, mode="on"):
         run_case(cluster, "threads", *case, file_system="ext4", mode=mode)
 
 
-add("threads/count/one", "A thread's read(), lseek(), fstat() and getdents64() are local",
+add("threads/count/one", "A thread's read(), lseek() and fstat() are local",
     partial(run, ["one_reader"]), cpus=2, debug=True)
 add("threads/count/four", "Four threads use pread() on one descriptor without round trips",
     partial(run, ["four_readers"]), cpus=2, debug=True)
