@@ -43,7 +43,7 @@ pub(crate) mod thread_table;
 
 use crate::{
     balance::isa::features::FeatureSet,
-    cluster,
+    cluster, grants,
     link::receiver::Receiver,
     process::{
         target::Token,
@@ -224,7 +224,7 @@ impl Guest {
                 cpu_clock: HomeCpuClock::new(),
                 home,
                 fs_version: local::FsVersion::new(),
-                content_part: crate::grants::next_id(),
+                content_part: grants::next_id(),
                 awaits_pipe: Atomic::new(false),
                 local_calls: Atomic::new(0),
                 overhead_ns: Atomic::new(0),

@@ -23,6 +23,7 @@ pub(crate) use client::users::show_comparison;
 
 use crate::{
     cluster,
+    grants::exclusive,
     lease::{
         LeaseId,
         LeaseMode,
@@ -51,7 +52,8 @@ use crate::{
             VfsPath,
             VfsSuper, //
         },
-        write_back_all, //
+        write_back_all,
+        ACCESS_METADATA, //
     },
     wire::id::NodeId, //
 };
@@ -278,8 +280,8 @@ impl FileSystem for Omfs {
     fn admit(inode: &VfsInode, write: bool, kind: u32, wait_ms: u32) -> Result<i64> {
         let mode = LeaseMode::new(write);
         // A guest does not cache the names or the attributes of a private file.
-        let changes_metadata = write && kind == crate::sys::mfs::ACCESS_METADATA;
-        if !changes_metadata && !crate::grants::exclusive::admit(inode.key(), mode, wait_ms) {
+        let changes_metadata = write && kind == ACCESS_METADATA;
+        if !changes_metadata && !exclusive::admit(inode.key(), mode, wait_ms) {
             return Err(EAGAIN);
         }
         server::leases::admit(inode, mode, kind, wait_ms)

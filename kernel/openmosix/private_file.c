@@ -13,7 +13,9 @@
 #include <linux/openmosix/recorder.h>
 #include <linux/openmosix/vma.h>
 #include <linux/sched/signal.h>
+#include <linux/slab.h>
 #include <linux/uio.h>
+#include <linux/workqueue.h>
 
 #include "../../fs/internal.h"
 
@@ -92,7 +94,7 @@ static bool may_defer(struct file *file)
 	return !(file->f_flags & O_DSYNC) && !IS_SYNC(inode) && !IS_IMMUTABLE(inode) &&
 	       !IS_SWAPFILE(inode) && rlimit(RLIMIT_FSIZE) == RLIM_INFINITY &&
 	       i_size_read(inode) < sb->s_maxbytes - SIZE_MARGIN && sb->s_blocksize <= PAGE_SIZE &&
-	       !sb_rdonly(sb) && READ_ONCE(sb->s_writers.frozen) == SB_UNFROZEN;
+	       !sb_rdonly(sb);
 }
 
 /**
@@ -116,6 +118,7 @@ bool openmosix_describe_private(u32 fd, const struct path *path, struct openmosi
 		.is_readable = file->f_mode & FMODE_READ,
 		.appends = file->f_flags & O_APPEND,
 		.may_defer = may_defer(file),
+		.is_frozen = READ_ONCE(file_inode(file)->i_sb->s_writers.frozen) != SB_UNFROZEN,
 	};
 	return true;
 }
@@ -164,25 +167,54 @@ struct file *openmosix_reserve_space(const struct path *path, u32 bytes)
 	struct inode *inode = d_inode(path->dentry);
 	struct file *file;
 
-	if (mnt_want_write(path->mnt))
+	/* The open file keeps the mount writable. The task may be the one that has to thaw it. */
+	if (!sb_start_write_trylock(inode->i_sb))
 		return NULL;
 	file = create_beside(path);
-	mnt_drop_write(path->mnt);
 	if (file && (!uid_eq(file_inode(file)->i_uid, inode->i_uid) ||
 		     !gid_eq(file_inode(file)->i_gid, inode->i_gid) ||
-		     vfs_fallocate(file, 0, 0, bytes))) {
+		     file->f_op->fallocate(file, 0, 0, bytes))) {
 		__fput_sync(file);
-		return NULL;
+		file = NULL;
 	}
+	sb_end_write(inode->i_sb);
 	return file;
 }
 
+struct late_release {
+	struct work_struct work;
+	struct file *reserve;
+};
+
+static void release_after_thaw(struct work_struct *work)
+{
+	struct late_release *release = container_of(work, struct late_release, work);
+
+	__fput_sync(release->reserve);
+	kfree(release);
+}
+
 /**
- * openmosix_release_space - free the result of openmosix_reserve_space(), and its mount, at once
+ * openmosix_release_space - free the result of openmosix_reserve_space(), and its mount
+ * @reserve: that result
+ *
+ * This happens at once, unless the file system is frozen.
  */
 void openmosix_release_space(struct file *reserve)
 {
-	__fput_sync(reserve);
+	struct vfsmount *mnt = mntget(reserve->f_path.mnt);
+	struct late_release *release;
+
+	if (sb_start_write_trylock(mnt->mnt_sb)) {
+		__fput_sync(reserve);
+		sb_end_write(mnt->mnt_sb);
+	} else {
+		release = kmalloc_obj(*release, GFP_KERNEL | __GFP_NOFAIL);
+		release->reserve = reserve;
+		INIT_WORK(&release->work, release_after_thaw);
+		queue_work(system_long_wq, &release->work);
+	}
+	mntput(mnt);
 }
 
 /**

@@ -75,6 +75,11 @@ impl ExclusiveHold {
         })
     }
 
+    /// See [`ExclusiveLease::stall`].
+    pub(crate) fn stall(&self) {
+        self.update(|lease, _| lease.stall());
+    }
+
     /// Lets the accesses of other tasks proceed.
     pub(crate) fn end(&self) {
         if self.update(ExclusiveLease::end) {

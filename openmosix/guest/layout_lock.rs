@@ -26,12 +26,19 @@ use kernel::prelude::*;
 /// Milliseconds after which a waiter looks for messages from home.
 const LOOK_MS: u32 = 250;
 
+/// The same for a waiter with cached descriptors, which the holder's call may be waiting for.
+const DESCRIPTOR_LOOK_MS: u32 = 2;
+
 impl GuestThread {
     /// Takes the lock, or returns `None` if a message from home has arrived meanwhile. The holder
     /// may be frozen while it waits for home, so this wait is freezable. The caller holds no locks.
     fn try_lock_layout(&self) -> Result<Option<KillableMutexGuard<'_, ()>>> {
+        let look_ms = match self.local.permit().reads {
+            true => DESCRIPTOR_LOOK_MS,
+            false => LOOK_MS,
+        };
         loop {
-            match (self.guest.layout).enter(Wait::Freezable, Deadline::ms(LOOK_MS)) {
+            match (self.guest.layout).enter(Wait::Freezable, Deadline::ms(look_ms)) {
                 Ok(guard) => return self.guest.stub_gate.await_open().map(|()| Some(guard)),
                 Err(error) if error != ETIMEDOUT => return Err(error),
                 Err(_) if self.rpc.has_event() => return Ok(None),

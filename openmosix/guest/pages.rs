@@ -238,7 +238,7 @@ fn report_usage(guest: &Guest, memory: &AddressSpace, stream: &Stream, frame: &F
             minor_faults,
             major_faults,
             running: running.into(),
-            asleep: (is_asleep || guest.awaits_pipe.load(kernel::sync::atomic::Relaxed)).into(),
+            asleep: (is_asleep || guest.awaits_pipe.load(Relaxed)).into(),
             parked: is_parked.into(),
             clocks_stopped: sys::clocks::are_stopped(task).into(),
             totals: guest.totals(),

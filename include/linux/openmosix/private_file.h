@@ -22,6 +22,7 @@ struct path;
  * @is_readable: the file is open for reading too
  * @appends: the file has O_APPEND
  * @may_defer: nothing but a lack of space or an I/O error could fail a write
+ * @is_frozen: a write would wait for a thaw
  */
 struct openmosix_private_file {
 	u64 size;
@@ -29,6 +30,7 @@ struct openmosix_private_file {
 	bool is_readable;
 	bool appends;
 	bool may_defer;
+	bool is_frozen;
 };
 
 bool openmosix_may_be_private(struct file *file);

@@ -73,10 +73,13 @@ impl PipeHolder {
 impl HeldEnd {
     /// Registers `fd`.
     fn new(fd: u32, end: LoanEnd<PipeHolder>) -> Option<Self> {
-        let pipe = pipes::describe(fd).filter(|it| it.capacity as usize <= MAX_PIPE_LEN)?;
+        pipes::describe(fd)?;
         locked(|loans| {
-            if loans.get(&pipe.key).is_none() {
-                let loan = PipeLoan::new(grants::next_id());
+            // Under the lock, so a new user of the pipe either is noticed here or finds the loan.
+            let pipe = pipes::describe(fd).filter(|it| it.capacity as usize <= MAX_PIPE_LEN)?;
+            let is_valid = |it: &PipeLoan<_>| it.capacity == pipe.capacity || it.is_away();
+            if !loans.get(&pipe.key).is_some_and(is_valid) {
+                let loan = PipeLoan::new(grants::next_id(), pipe.capacity);
                 loans
                     .try_create_and_insert(pipe.key, loan, GFP_KERNEL)
                     .ok()?;

@@ -48,6 +48,8 @@ struct LeasedFile {
     reserve: Option<SpaceReserve>,
     /// The use that the current permit allows.
     usage: Option<LeaseMode>,
+    /// That permit allows reads.
+    is_readable: bool,
     /// See [`PrivateFile::written`].
     written: [u64; 2],
 }
@@ -94,7 +96,8 @@ impl LeasedFile {
         // The lease comes first: it covers what is read after it.
         self.usage = Some(self.lease.begin(LeaseMode::new(self.reserve.is_some()))?);
         let info = self.describe()?;
-        let defers = self.usage == Some(LeaseMode::Write) && info.may_defer;
+        self.is_readable = info.is_readable;
+        let defers = self.usage == Some(LeaseMode::Write) && info.may_defer && !info.is_frozen;
         Some(PrivateFile {
             fd: self.fd,
             access: PrivateAccess::Read.only_if(info.is_readable)
@@ -140,6 +143,7 @@ impl PrivateFiles {
                 lease: ExclusiveHold::new(private_file::path(call.fd)?, permit.clone())?,
                 reserve: None,
                 usage: None,
+                is_readable: true,
                 written: [0; 2],
             }),
         };
@@ -168,6 +172,13 @@ impl PrivateFiles {
     pub(super) fn release_space(&mut self, fd: u32) -> bool {
         let file = self.files().find(|it| it.fd == fd);
         file.and_then(|it| it.reserve.take()).is_some()
+    }
+
+    /// Lets other tasks truncate the files that the guest only writes.
+    pub(super) fn stall(&mut self) {
+        for file in self.files().filter(|it| !it.is_readable) {
+            file.lease.stall();
+        }
     }
 
     /// Ends the use of all leases.

@@ -103,6 +103,7 @@ impl LocalPermit {
             if attempts == 10 {
                 let pid = kernel::current!().pid();
                 pr_warn!("process {pid}: its deferred writes wait for disk space\n");
+                self.private.lock().stall();
             }
             let write = || {
                 fault_inject::hit(Point::Replay).map_err(|_| ENOMEM)?;

@@ -180,7 +180,7 @@ impl LocalCalls {
     }
 
     /// Returns the permit of the latest reply, unless a pause has followed that reply.
-    pub(super) fn permit(&self) -> Permit {
+    pub(in crate::guest) fn permit(&self) -> Permit {
         let permit = self.with_journal(|journal| Some(journal.permit));
         let is_on = caching::mode() != CacheMode::Off;
         permit.filter(|_| is_on).unwrap_or_default()

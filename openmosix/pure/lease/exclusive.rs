@@ -23,6 +23,8 @@ pub struct ExclusiveLease {
     is_broken: bool,
     /// The guest's latest call may have changed the file.
     is_changed: bool,
+    /// See [`Self::stall`].
+    is_stalled: bool,
     awaited_since: Option<u64>,
     yields_until: u64,
 }
@@ -38,11 +40,17 @@ impl ExclusiveLease {
         self.is_broken |= mode == LeaseMode::Write;
         match (self.usage, mode) {
             (None, _) | (Some(LeaseMode::Read), LeaseMode::Read) => true,
-            (Some(_), LeaseMode::Write) => false,
+            (Some(_), LeaseMode::Write) => self.is_stalled,
             (Some(LeaseMode::Write), LeaseMode::Read) => {
                 now >= *self.awaited_since.get_or_insert(now) + READER_WAIT_MS
             }
         }
+    }
+
+    /// Lets writers pass until the end of this use, because the deputy waits for the space that a
+    /// truncation may free. The guest must not be able to read the file.
+    pub fn stall(&mut self) {
+        self.is_stalled = self.usage.is_some();
     }
 
     /// Returns whether the guest's call may have changed the file, and clears that indication.
@@ -59,7 +67,7 @@ impl ExclusiveLease {
 
     /// Ends the use. Returns whether a task may be waiting for that.
     pub fn end(&mut self, now: u64) -> bool {
-        self.usage = None;
+        (self.usage, self.is_stalled) = (None, false);
         let is_awaited = self.awaited_since.take().is_some();
         if is_awaited {
             self.yields_until = now + YIELD_MS;

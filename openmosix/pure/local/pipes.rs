@@ -64,7 +64,9 @@ impl<B: DerefMut<Target = [u8]>> PipeRing<B> {
 
     /// Returns the index of the byte that follows the first `len` ones.
     fn index(&self, len: usize) -> usize {
-        (self.start + len).checked_rem(self.bytes.len()).unwrap_or(0)
+        (self.start + len)
+            .checked_rem(self.bytes.len())
+            .unwrap_or(0)
     }
 
     /// Appends `data`, which must be [writable](Self::writable).
@@ -107,15 +109,18 @@ enum LoanStage {
 /// Home's record of a pipe. Ends are indexed by whether they write.
 pub struct PipeLoan<H> {
     pub id: u64,
+    /// The capacity of the pipe. A registered end leaves before it changes that.
+    pub capacity: u32,
     stage: LoanStage,
     ends: [Option<LoanEnd<H>>; 2],
 }
 
 impl<H> PipeLoan<H> {
     /// Creates a record without ends.
-    pub fn new(id: u64) -> Self {
+    pub fn new(id: u64, capacity: u32) -> Self {
         Self {
             id,
+            capacity,
             stage: LoanStage::Offered,
             ends: [None, None],
         }

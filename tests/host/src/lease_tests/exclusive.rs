@@ -50,3 +50,11 @@ fn only_the_writes_of_forwarded_calls_count_as_changes() {
     lease.note_own(Write);
     assert!(lease.take_changed() && !lease.take_changed());
 }
+
+#[test]
+fn a_writer_passes_a_replay_that_waits_for_space() {
+    let mut lease = in_use(Write);
+    lease.stall();
+    assert!(lease.admit(Write, 0) && lease.end(1));
+    assert_eq!(lease.begin(Read, 2), None);
+}

@@ -24,7 +24,7 @@ fn end(node: u16) -> LoanEnd<()> {
 }
 
 fn offered() -> PipeLoan<()> {
-    let mut loan = PipeLoan::new(1);
+    let mut loan = PipeLoan::new(1, 4_096);
     assert!(loan.join(false, end(2)) && !loan.is_listed() && !loan.lend());
     assert!(loan.join(true, end(2)) && loan.is_listed());
     loan
@@ -66,7 +66,7 @@ fn a_capacity_below_the_content_or_one_page_is_refused() {
 
 #[test]
 fn a_pipe_is_lent_only_to_one_node_and_while_no_deputy_uses_it() {
-    let mut apart = PipeLoan::new(1);
+    let mut apart = PipeLoan::new(1, 4_096);
     assert!(apart.join(false, end(2)) && apart.join(true, end(3)) && !apart.lend());
     let mut loan = offered();
     assert!(!loan.join(true, end(2)));
