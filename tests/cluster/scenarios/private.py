@@ -37,6 +37,11 @@ DISKS = {
     "tmpfs": partial(limited, options="size=40M"),
     "quota": partial(limited, options="usrquota,usrquota_block_hardlimit=40M"),
 }
+# The exerciser also runs on these.
+LARGE_DISKS = {
+    "xfs": partial(disk, megabytes=300, mkfs="mkfs.xfs -q"),
+    "btrfs": partial(disk, megabytes=128, mkfs="mkfs.btrfs -q -m single"),
+}
 FULL = {"ext4": errno.ENOSPC, "tmpfs": errno.ENOSPC, "quota": errno.EDQUOT}
 
 
@@ -48,7 +53,7 @@ def prepared(cluster, kind=None, home="on", others="on"):
             stack.enter_context(switched(node, cache=home if number == HOME else others))
         work = stack.enter_context(workspace(cluster[HOME]))
         if kind:
-            stack.enter_context(DISKS[kind](work))
+            stack.enter_context((DISKS | LARGE_DISKS)[kind](work))
         else:
             work.run("mkdir disk")
         yield work
@@ -123,7 +128,7 @@ def exercise(kind, rounds, offset, cluster, **modes):
 
 add("private/exercise/short", "Random file calls match a model, with second openers, signals and migrations",
     partial(exercise, None, ALL_STEPS, 0), cpus=2, debug=True)
-for offset, kind in enumerate(("ext4", "tmpfs"), 1):
+for offset, kind in enumerate(("ext4", "tmpfs", *LARGE_DISKS), 1):
     add(f"private/exercise/{kind}", f"The same on {kind}, which another process sometimes fills",
         partial(exercise, kind, 3 * ALL_STEPS, offset), cpus=2, slow=True)
     add(f"private/exercise/{kind}-long", "The same for longer, with other calls",
@@ -269,6 +274,14 @@ def killed(cluster):
             expect("status", -signal.SIGKILL, process.finish()["status"], HOME)
             at_least("writes", count, prefix(work), HOME)
         cluster[AWAY].until_empty("/proc/hpc/remote")
+
+
+@scenario("private/frozen", cpus=2, slow=True, debug=True)
+def frozen(cluster):
+    """The reserve of a private file does not make its process wait for a thaw."""
+    with prepared(cluster, "ext4") as work:
+        work.node.must(appender("frozen()"), SECONDS)
+        expect("records", 40, records(work), HOME)
 
 
 @scenario("private/memory", cpus=2, slow=True, debug=True)

@@ -2,6 +2,7 @@
 # Opens a file in the directory argv[1], and executes the statements in argv[2].
 
 import ctypes  # noqa: F401
+import fcntl
 import os
 import signal  # noqa: F401
 import sys
@@ -43,6 +44,19 @@ def told():
         append(10 * turn + 5, 10 * turn + 10)
         os.write(ask, b"?")
         assert int(os.read(answered, 99)) == 160 * (turn + 1)
+
+
+def frozen():
+    """The writer freezes and thaws its own file system. In between it closes one of two private files."""
+    freeze, thaw = 0xC0045877, 0xC0045878
+    other = os.open("other", os.O_WRONLY | os.O_CREAT)
+    for _ in range(20):
+        os.write(other, b"data")
+    append(0, 20)
+    fcntl.ioctl(fd, freeze, 0)
+    os.close(other)
+    fcntl.ioctl(fd, thaw, 0)
+    append(20, 40)
 
 
 os.chdir(sys.argv[1])
