@@ -96,8 +96,10 @@ static bool is_local_file(struct file *file)
 bool openmosix_descriptor_path(u32 fd, bool unshared, struct path *path)
 {
 	CLASS(fd, f)(fd);
+	/* In a table that threads share, the lookup has taken a reference. */
+	unsigned long own = f.word & FDPUT_FPUT ? 2 : 1;
 
-	if (fd_empty(f) || !is_local_file(fd_file(f)) || (unshared && file_count(fd_file(f)) != 1))
+	if (fd_empty(f) || !is_local_file(fd_file(f)) || (unshared && file_count(fd_file(f)) != own))
 		return false;
 	*path = fd_file(f)->f_path;
 	path_get(path);

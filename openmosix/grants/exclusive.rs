@@ -47,11 +47,9 @@ impl ExclusiveHold {
                 inode.is_idle()
             })
         })?;
-        Some(Self {
-            id: next_id(),
-            path,
-        })
-        .filter(|_| is_idle)
+        let id = next_id();
+        // Dropping the result removes the entry again.
+        is_idle.then_some(Self { id, path })
     }
 
     fn update<R: Default>(&self, work: impl FnOnce(&mut ExclusiveLease, u64) -> R) -> R {

@@ -285,7 +285,7 @@ pub(crate) fn follow(task: &Task, node: NodeId, relayed: StagePace) -> Option<()
         return None;
     }
     snapshot.find_companions(process);
-    let view = Some(moment.view(&snapshot)).filter(|_| !snapshot.has_family())?;
+    let view = (!snapshot.has_family()).then(|| moment.view(&snapshot))?;
     let pace = StagePace {
         calls: uses.calls[0].saturating_add(uses.calls[1]),
         cpu_us: uses.cpu_ns / 1_000,

@@ -29,8 +29,10 @@ use kernel::{
 
 pub(super) type PipeContent = PipeRing<KVVec<u8>>;
 
+type PipeList = KVec<Arc<SharedPipe>>;
+
 /// The pipes to which one end has attached.
-static HALF_OPEN: SetOnce<Pin<KBox<Mutex<KVec<Arc<SharedPipe>>>>>> = SetOnce::new();
+static HALF_OPEN: SetOnce<Pin<KBox<Mutex<PipeList>>>> = SetOnce::new();
 
 pub(super) fn start() -> Result {
     let list = new_mutex!(KVec::new(), "shared_pipe::HALF_OPEN");

@@ -106,7 +106,7 @@ enum LoanStage {
     Revoked,
 }
 
-/// Home's record of a pipe. Ends are indexed by whether they write.
+/// Home's record of a pipe.
 pub struct PipeLoan<H> {
     pub id: u64,
     /// The capacity of the pipe. A registered end leaves before it changes that.
@@ -126,25 +126,33 @@ impl<H> PipeLoan<H> {
         }
     }
 
+    fn slot(&mut self, writes: bool) -> &mut Option<LoanEnd<H>> {
+        let [reader, writer] = &mut self.ends;
+        if writes {
+            writer
+        } else {
+            reader
+        }
+    }
+
     /// Registers an end. Returns `false` if that end has another holder.
     pub fn join(&mut self, writes: bool, end: LoanEnd<H>) -> bool {
-        let slot = &mut self.ends[usize::from(writes)];
-        let is_free = slot.is_none() && self.stage == LoanStage::Offered;
+        let is_free = self.slot(writes).is_none() && self.stage == LoanStage::Offered;
         if is_free {
-            *slot = Some(end);
+            *self.slot(writes) = Some(end);
         }
         is_free
     }
 
     /// Removes an end. Returns whether the record is to be removed too.
     pub fn leave(&mut self, writes: bool) -> bool {
-        self.ends[usize::from(writes)] = None;
+        *self.slot(writes) = None;
         !self.revoke() || self.holders().next().is_none()
     }
 
     /// Returns an end.
     pub fn end(&mut self, writes: bool) -> Option<&mut LoanEnd<H>> {
-        self.ends[usize::from(writes)].as_mut()
+        self.slot(writes).as_mut()
     }
 
     /// Returns the holders of the registered ends.

@@ -23,6 +23,9 @@ use crate::wire::{
 /// The forwarded reads and writes after which a file is worth a lease.
 const WORTH_TRANSFERS: u8 = 4;
 
+/// The descriptors that [`TransferCounts`] tells apart.
+const COUNTED: usize = 32;
+
 /// The state of a cached descriptor that is a private file.
 #[derive(Clone, Copy, Debug)]
 pub struct PrivateUse {
@@ -93,22 +96,23 @@ impl WriteBudget {
 
 /// Counts the forwarded reads and writes of each descriptor. A collision only costs time.
 #[derive(Clone, Copy, Default)]
-pub struct TransferCounts([u8; 32]);
+pub struct TransferCounts([u8; COUNTED]);
 
 impl TransferCounts {
-    fn of(&mut self, fd: u32) -> &mut u8 {
-        &mut self.0[fd as usize % self.0.len()]
+    fn of(&mut self, fd: u32) -> Option<&mut u8> {
+        self.0.get_mut(fd as usize % COUNTED)
     }
 
     /// Counts a call. Returns `true` at intervals, when home is to try a handover.
     pub fn add(&mut self, fd: u32) -> bool {
-        let count = self.of(fd);
-        *count = (*count + 1) % WORTH_TRANSFERS;
-        *count == 0
+        self.of(fd).is_some_and(|count| {
+            *count = (*count + 1) % WORTH_TRANSFERS;
+            *count == 0
+        })
     }
 
     /// Starts again, for a descriptor that has been closed or put to another use.
     pub fn reset(&mut self, fd: u32) {
-        *self.of(fd) = 0;
+        self.of(fd).map(core::mem::take);
     }
 }
