@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from clustertest import patience
-from clustertest.failed import Failed, expect
+from clustertest.failed import Failed, Skip, expect
 from clustertest.kit import probe, program_text
 from clustertest.patience import LONG, until
 from clustertest.place import TOP
@@ -48,6 +48,8 @@ FULL = {"ext4": errno.ENOSPC, "tmpfs": errno.ENOSPC, "quota": errno.EDQUOT}
 @contextlib.contextmanager
 def prepared(cluster, kind=None, home="on", others="on"):
     """Set the cache modes, and yield a workspace in which PLACE is a directory or a disk of this KIND."""
+    if kind in LARGE_DISKS and not cluster.debug and kind not in cluster[HOME].read("/proc/filesystems"):
+        raise Skip(f"this kernel has no {kind}; make test-debug requires it")
     with contextlib.ExitStack() as stack:
         for number, node in cluster.nodes.items():
             stack.enter_context(switched(node, cache=home if number == HOME else others))
@@ -130,9 +132,10 @@ add("private/exercise/short", "Random file calls match a model, with second open
     partial(exercise, None, ALL_STEPS, 0), cpus=2, debug=True)
 for offset, kind in enumerate(("ext4", "tmpfs", *LARGE_DISKS), 1):
     add(f"private/exercise/{kind}", f"The same on {kind}, which another process sometimes fills",
-        partial(exercise, kind, 3 * ALL_STEPS, offset), cpus=2, slow=True)
+        partial(exercise, kind, 3 * ALL_STEPS, offset), cpus=2, slow=True, debug=kind in LARGE_DISKS)
+for offset, kind in enumerate(("ext4", "tmpfs"), 101):
     add(f"private/exercise/{kind}-long", "The same for longer, with other calls",
-        partial(exercise, kind, 30 * ALL_STEPS, 100 + offset), cpus=2, long=True)
+        partial(exercise, kind, 30 * ALL_STEPS, offset), cpus=2, long=True)
 add("private/exercise/verify", "The same while the nodes compare their reads with those of home",
     partial(exercise, "tmpfs", 2 * ALL_STEPS, 3, home="verify", others="verify"), cpus=2, slow=True, debug=True)
 add("private/exercise/writethrough", "The same in the cache mode writethrough",
