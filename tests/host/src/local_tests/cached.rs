@@ -18,11 +18,19 @@ use crate::{
     },
 };
 use libc::{
-    SYS_access, SYS_brk, SYS_close, SYS_faccessat, SYS_faccessat2, SYS_fadvise64, SYS_fcntl,
-    SYS_fstat, SYS_getcwd, SYS_getdents64, SYS_ioctl, SYS_lseek, SYS_lstat, SYS_mmap, SYS_mprotect,
-    SYS_mremap, SYS_munmap, SYS_newfstatat, SYS_open, SYS_openat, SYS_pread64, SYS_preadv,
-    SYS_preadv2, SYS_pwrite64, SYS_pwritev, SYS_pwritev2, SYS_read, SYS_readlink, SYS_readlinkat,
-    SYS_readv, SYS_stat, SYS_statx, SYS_write, SYS_writev,
+    SYS_accept, SYS_accept4, SYS_access, SYS_brk, SYS_clock_getres, SYS_clock_gettime,
+    SYS_clock_nanosleep, SYS_close, SYS_connect, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait,
+    SYS_faccessat, SYS_faccessat2, SYS_fadvise64, SYS_fcntl, SYS_fstat, SYS_futex, SYS_getcwd,
+    SYS_getdents64, SYS_getegid, SYS_geteuid, SYS_getgid, SYS_getpid, SYS_getrandom, SYS_getrusage,
+    SYS_gettid, SYS_gettimeofday, SYS_getuid, SYS_ioctl, SYS_lseek, SYS_lstat, SYS_madvise,
+    SYS_mkdir, SYS_mkdirat, SYS_mmap, SYS_mprotect, SYS_mremap, SYS_munmap, SYS_nanosleep,
+    SYS_newfstatat, SYS_open, SYS_openat, SYS_pause, SYS_poll, SYS_ppoll, SYS_pread64, SYS_preadv,
+    SYS_preadv2, SYS_pselect6, SYS_pwrite64, SYS_pwritev, SYS_pwritev2, SYS_read, SYS_readlink,
+    SYS_readlinkat, SYS_readv, SYS_recvfrom, SYS_recvmmsg, SYS_recvmsg, SYS_rename, SYS_renameat,
+    SYS_renameat2, SYS_rmdir, SYS_rt_sigaction, SYS_rt_sigprocmask, SYS_rt_sigsuspend,
+    SYS_rt_sigtimedwait, SYS_sched_getaffinity, SYS_select, SYS_semtimedop, SYS_sendto,
+    SYS_set_robust_list, SYS_stat, SYS_statx, SYS_unlink, SYS_unlinkat, SYS_wait4, SYS_waitid,
+    SYS_write, SYS_writev,
 };
 
 const PAGE: u64 = 4096;
@@ -77,15 +85,18 @@ fn table_of(
     table
 }
 
-#[test]
-fn a_descriptor_outlives_only_calls_that_cannot_share_move_or_close_it() {
-    let on_one = [
+/// The calls that affect only the descriptor in their first argument.
+fn calls_on_one() -> Vec<i64> {
+    [
         &[SYS_read, SYS_readv, SYS_preadv2, SYS_getdents64][..],
         &[SYS_write, SYS_writev, SYS_pwritev2],
         &[SYS_lseek, SYS_close, SYS_fcntl],
     ]
-    .concat();
-    let harmless = [
+    .concat()
+}
+
+fn harmless_calls() -> Vec<i64> {
+    [
         &[
             SYS_pread64,
             SYS_preadv,
@@ -103,8 +114,73 @@ fn a_descriptor_outlives_only_calls_that_cannot_share_move_or_close_it() {
         &[SYS_access, SYS_faccessat, SYS_faccessat2],
         &[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx],
         &[SYS_mmap, SYS_mprotect, SYS_munmap, SYS_brk, SYS_mremap],
+        &[
+            SYS_poll,
+            SYS_ppoll,
+            SYS_select,
+            SYS_pselect6,
+            SYS_epoll_wait,
+            SYS_epoll_pwait,
+            SYS_epoll_pwait2,
+        ],
+        &[
+            SYS_pause,
+            SYS_nanosleep,
+            SYS_clock_nanosleep,
+            SYS_futex,
+            SYS_semtimedop,
+            SYS_wait4,
+            SYS_waitid,
+        ],
+        &[
+            SYS_rt_sigaction,
+            SYS_rt_sigprocmask,
+            SYS_rt_sigtimedwait,
+            SYS_rt_sigsuspend,
+        ],
+        &[
+            SYS_connect,
+            SYS_accept,
+            SYS_accept4,
+            SYS_sendto,
+            SYS_recvfrom,
+            SYS_recvmsg,
+            SYS_recvmmsg,
+        ],
+        &[
+            SYS_mkdir,
+            SYS_mkdirat,
+            SYS_rmdir,
+            SYS_unlink,
+            SYS_unlinkat,
+            SYS_rename,
+            SYS_renameat,
+            SYS_renameat2,
+        ],
+        &[
+            SYS_getpid,
+            SYS_gettid,
+            SYS_getuid,
+            SYS_getgid,
+            SYS_geteuid,
+            SYS_getegid,
+            SYS_sched_getaffinity,
+        ],
+        &[
+            SYS_gettimeofday,
+            SYS_clock_gettime,
+            SYS_clock_getres,
+            SYS_getrusage,
+            SYS_getrandom,
+        ],
+        &[SYS_madvise, SYS_set_robust_list],
     ]
-    .concat();
+    .concat()
+}
+
+#[test]
+fn a_descriptor_outlives_only_calls_that_cannot_share_move_or_close_it() {
+    let (on_one, harmless) = (calls_on_one(), harmless_calls());
     let view = view_of(1, 2);
     for nr in 0..1024 {
         let mut table = table_of([3, 4], file(0, 0), view);

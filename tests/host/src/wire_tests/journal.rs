@@ -141,7 +141,7 @@ fn journals_are_bounded() {
 fn the_journal_of_a_call_ends_before_its_data() {
     let bytes = [&[0; CALL_FIXED][..], &counted(&samples()), b"data"].concat();
     let call = Call::decode(&bytes).unwrap();
-    assert_eq!(call.journal.try_iter().count(), 14);
+    assert_eq!(call.journal.try_iter().count(), 16);
     assert_eq!(call.data, b"data");
     for len in 0..bytes.len() - call.data.len() {
         assert_eq!(Call::decode(&bytes[..len]), Err(Malformed), "{len}");
