@@ -117,14 +117,11 @@ def checkpoint(cluster):
         expect("output after the restart", "ready\nprobe-pipes: right\n", work.output("cat out"))
 
 
-PRODUCER = "BEGIN { for (;;) { for (i = 0; i < 5000; i++) sum += i; print sum; fflush() } }"
-
-
 @scenario("pipes/neighbour", alone=True, slow=True)
 def neighbour(cluster):
-    """The balancer sends a light stage to the node of the stage that feeds it."""
+    """The balancer sends a light stage to the node of the stage that feeds it bulk data."""
     home = cluster[HOME]
-    with workspace(home) as work, work.start(f"mosrun -l -{AWAY} awk '{PRODUCER}' | cksum"):
+    with workspace(home) as work, work.start(f"mosrun -l -{AWAY} seq inf | cksum"):
         where = f"/proc/{work.find('cksum')}/where"
         expect("node of the light stage", "0", home.read(where).strip(), HOME)
         with balanced(cluster):
