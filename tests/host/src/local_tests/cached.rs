@@ -114,6 +114,13 @@ fn harmless_calls() -> Vec<i64> {
         &[SYS_access, SYS_faccessat, SYS_faccessat2],
         &[SYS_stat, SYS_fstat, SYS_lstat, SYS_newfstatat, SYS_statx],
         &[SYS_mmap, SYS_mprotect, SYS_munmap, SYS_brk, SYS_mremap],
+    ]
+    .concat()
+}
+
+/// The calls that only wait for descriptors, or use none of a file.
+fn unrelated_calls() -> Vec<i64> {
+    [
         &[
             SYS_poll,
             SYS_ppoll,
@@ -122,7 +129,7 @@ fn harmless_calls() -> Vec<i64> {
             SYS_epoll_wait,
             SYS_epoll_pwait,
             SYS_epoll_pwait2,
-        ],
+        ][..],
         &[
             SYS_pause,
             SYS_nanosleep,
@@ -180,7 +187,8 @@ fn harmless_calls() -> Vec<i64> {
 
 #[test]
 fn a_descriptor_outlives_only_calls_that_cannot_share_move_or_close_it() {
-    let (on_one, harmless) = (calls_on_one(), harmless_calls());
+    let on_one = calls_on_one();
+    let harmless = [harmless_calls(), unrelated_calls()].concat();
     let view = view_of(1, 2);
     for nr in 0..1024 {
         let mut table = table_of([3, 4], file(0, 0), view);
